@@ -21,7 +21,7 @@ export function addProxyConfig(program: Command, finish: Finish): void {
         'renewPools',
       ]),
     )
-    .option('--restart', 'with --install: restart the pool if needed, even if it has clients')
+    .option('--restart', 'with --install: restart a program if needed, even if it has clients')
     .option('--dry-run', 'with --install: make the checks, show the plan, and change nothing')
     .option('--out <directory>', 'the directory for the files (with --install: /etc/pgkeeper-proxy)')
     .option(
@@ -71,4 +71,8 @@ export function addProxyConfig(program: Command, finish: Finish): void {
       const { runProxyConfig } = await import('../setup/proxy/proxy-config.js');
       finish(await runProxyConfig(options, (name) => command.getOptionValueSource(name) === 'cli'));
     });
+  // An internal command, which the worker of managed proxies starts.
+  program.command('update-proxies', { hidden: true }).action(async () => {
+    finish(await (await import('../setup/proxy/managed/update.js')).runUpdateProxies());
+  });
 }

@@ -15,6 +15,9 @@ import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.
 import { checkEveryMs, checkSoonMs } from './jobs/findings/check-watch.js';
 import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
+import { endFormerSessions } from './jobs/managed-proxies/former-sessions.js';
+import { balanceEveryMs } from './jobs/managed-proxies/pool-balancer.js';
+import { proxyUpdatesEveryMs } from './jobs/managed-proxies/proxy-updates.js';
 import { ownFilesEveryMs } from './jobs/own-files.js';
 import { proxyWatchMs } from './jobs/proxy-watch.js';
 import type { Job, Next } from './jobs/scheduler.js';
@@ -113,6 +116,7 @@ export class JobList {
     this.parts.diskUsage.onReload();
     this.parts.readiness.onReload();
     this.#options.scheduler.wake('own-files', soonMs);
+    this.#options.scheduler.wake('proxy-updates', soonMs);
     for (const job of ['readiness', 'pools'] as const) this.#options.scheduler.wake(job, loginPeriods.soonMs);
     this.#checkSoon();
   }
@@ -139,7 +143,8 @@ export class JobList {
   #upkeepSoon(): void {
     const { scheduler, situation } = this.#options;
     const inMs = situation().isMaster ? soonMs : (1.5 + Math.random()) * soonMs;
-    for (const name of ['housekeeping', 'slots', 'archive', 'dry-run'] as const) scheduler.wake(name, inMs);
+    for (const name of ['housekeeping', 'slots', 'archive', 'dry-run', 'proxy-updates'] as const)
+      scheduler.wake(name, inMs);
   }
 }
 
@@ -419,6 +424,31 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       busyMs: 2500,
       run: (withSession) => parts.poolClosing.run(withSession),
       stop: () => parts.poolClosing.stop(),
+    },
+    {
+      name: 'proxy-updates',
+      first: soonMs,
+      everyMs: proxyUpdatesEveryMs,
+      run: (withSession) => parts.proxyUpdates.run(withSession),
+    },
+    {
+      name: 'former-sessions',
+      // It also runs during an election, and ends the sessions as soon as that is over.
+      isFixed: true,
+      everyMs: upkeepMs,
+      busyMs: 1000,
+      when: () => parts.proxyUpdates.isManaging,
+      run: () => endFormerSessions(host.logger),
+    },
+    {
+      name: 'pool-limits',
+      // Clients may be waiting for it while their load starves the worker.
+      isFixed: true,
+      everyMs: balanceEveryMs,
+      // Clients also wait in a paused pool.
+      when: () => situation().isCalm,
+      run: () => parts.poolBalancer.run(),
+      stop: () => parts.poolBalancer.stop(),
     },
     {
       name: 'checks',

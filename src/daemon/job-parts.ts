@@ -43,6 +43,8 @@ import { KeepWarm } from './jobs/keep-warm.js';
 import { ListenWatch } from './jobs/listen-watch.js';
 import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
+import { PoolBalancer } from './jobs/managed-proxies/pool-balancer.js';
+import { ProxyUpdates } from './jobs/managed-proxies/proxy-updates.js';
 import { OwnFiles } from './jobs/own-files.js';
 import { PasswordWatch } from './jobs/password-watch.js';
 import { PoolClosing } from './jobs/pool-closing/pool-closing.js';
@@ -113,6 +115,9 @@ export type JobName =
   | 'outcomes'
   | 'pools'
   | 'pool-closing'
+  | 'proxy-updates'
+  | 'former-sessions'
+  | 'pool-limits'
   | 'checks'
   | 'rebuild'
   | 'start-failure'
@@ -188,6 +193,8 @@ export interface Parts {
   readonly outcomes: OutcomeWatch;
   readonly pools: PoolWatch;
   readonly poolClosing: PoolClosing;
+  readonly proxyUpdates: ProxyUpdates;
+  readonly poolBalancer: PoolBalancer;
   readonly checks: CheckWatch;
   readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
@@ -254,7 +261,15 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     findings,
     outcomes: new OutcomeWatch({ ...common, wake: () => scheduler.resume('outcomes') }),
     pools: new PoolWatch({ ...common, onChange }),
-    poolClosing: new PoolClosing(common),
+    poolClosing: new PoolClosing({ ...common, managedPool: () => parts.proxyUpdates.pool }),
+    proxyUpdates: new ProxyUpdates({
+      ...common,
+      onChange: () => {
+        scheduler.wake('former-sessions', 0);
+        onChange();
+      },
+    }),
+    poolBalancer: new PoolBalancer({ ...common, limits: () => parts.proxyUpdates.pool }),
     checks: new CheckWatch({
       ...common,
       isStarved: () => worker.isStarved(),
@@ -378,6 +393,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       readiness: () => parts.readiness.report,
       warnings: () => ({
         ...parts.checks.report,
+        failedChecks: [...parts.proxyUpdates.faults, ...(parts.checks.report.failedChecks ?? [])],
         hasLostLines: parts.ownFiles.hasLostLines,
         lowDisks: parts.diskUsage.report,
         poolFaults: parts.pools.faults,

@@ -49,6 +49,11 @@ function mayMatch(rule: Rule, source: string, { around }: AddressFacts): boolean
   return matchesAddress(rule, { from: parseAddress(source) }, around) !== false;
 }
 
+/** The rules that the servers may apply to the applications behind the proxy. */
+export function rulesForProxy(facts: AddressFacts): readonly Rule[] {
+  return clientRules(facts).filter((rule) => facts.sources.some((source) => mayMatch(rule, source, facts)));
+}
+
 /** The first rule for applications that asks for TLS, or null. */
 export function ruleAskingForTls(facts: ClientFacts & Pick<RuleFacts, 'hasTls'>): Rule | null {
   const asks = (rule: Rule): boolean => rule.type === (admits(rule) ? 'hostssl' : 'hostnossl');

@@ -34,6 +34,8 @@ export interface HaproxyPlan {
   readonly dnsNames?: readonly string[];
   /** The operator's own, as `SECTION: LINE`. */
   readonly lines?: readonly string[];
+  /** The unit starts HAProxy as its own user. */
+  readonly isUnprivileged?: boolean;
 }
 
 export const haproxySections = ['global', 'defaults', 'resolvers', 'write', 'read'] as const;
@@ -71,6 +73,13 @@ function labelOf(name: string, place: number): string {
   const isUsable = /^[\w.-]+$/.test(name) && !/^wait$|-as-master$|\.\d+$/.test(name);
   return isUsable ? name : `${name.replace(/[^\w-]/g, '_')}.${place + 1}`;
 }
+
+const changeOfUser = `
+.if defined(NOTIFY_SOCKET)
+    # The package that brings the systemd service also brings this user.
+    user haproxy
+    group haproxy
+.endif`;
 
 export function haproxyCfg(plan: HaproxyPlan): string {
   const { bind, writePort, readPort, failoverMs, checkMs, maxLagBytes, dnsNames = [] } = plan;
@@ -115,12 +124,7 @@ export function haproxyCfg(plan: HaproxyPlan): string {
   });
   return `${plan.heading.map((line) => `# ${line}`).join('\n')}
 
-global
-.if defined(NOTIFY_SOCKET)
-    # The package that brings the systemd service also brings this user.
-    user haproxy
-    group haproxy
-.endif
+global${plan.isUnprivileged === true ? '' : changeOfUser}
     # More than the ports take together, so that clients cannot keep the judge from answering.
     maxconn 8100
     log stdout format short daemon notice

@@ -29,6 +29,8 @@ export interface PoolPlan {
   readonly listen: Endpoint;
   /** HAProxy's write port. */
   readonly target: Endpoint;
+  /** The host of `target` for the sessions of applications, if HAProxy limits those. */
+  readonly entryHost?: string;
   /** The registry's database. */
   readonly database: string;
   /** The path of the text of `formatUserlist`. */
@@ -55,14 +57,19 @@ server_tls_sslmode = ${serverCaFile === null ? mode : `verify-ca\nserver_tls_ca_
 `;
 }
 
+/** The settings that depend on T. */
+export function waitLines(failoverMs: number): string {
+  const waitSeconds = Math.ceil(waitMsOf(failoverMs) / 1000);
+  return `server_connect_timeout = ${waitSeconds}\nserver_login_retry = 0.1\nclient_login_timeout = ${2 * waitSeconds}`;
+}
+
 export function pgbouncerIni(plan: PoolPlan): string {
   const { listen, target, tls } = plan;
-  const waitSeconds = Math.ceil(waitMsOf(plan.failoverMs) / 1000);
   return `${plan.heading.map((line) => `; ${line}`).join('\n')}
 ; It needs PgBouncer ${oldestPgBouncer} or newer.
 
 [databases]
-* = host=${target.host} port=${target.port} auth_user=${poolRole}
+* = host=${plan.entryHost ?? target.host} port=${target.port} auth_user=${poolRole}
 ; The lookup of passwords has its own sessions, so a busy database blocks no login.
 ${poolAuthDatabase} = host=${target.host} port=${target.port} dbname='${plan.database.replaceAll("'", "''")}' pool_size=2
 
@@ -86,9 +93,7 @@ auth_dbname = ${poolAuthDatabase}
 auth_query = ${poolAuthQuery}
 
 ; HAProxy keeps a new connection waiting until there is a master. PgBouncer refuses clients after a failed login.
-server_connect_timeout = ${waitSeconds}
-server_login_retry = 0.1
-client_login_timeout = ${2 * waitSeconds}
+${waitLines(plan.failoverMs)}
 log_connections = 0
 log_disconnections = 0
 ${tls === null ? withoutTls : tlsLines(tls)}`;

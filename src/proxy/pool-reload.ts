@@ -1,5 +1,7 @@
 /** Compares a pgbouncer.ini with the settings of a running PgBouncer. Pure. */
 
+import { isManagedPool } from './managed.js';
+
 /** A row of SHOW CONFIG. */
 export interface ShownSetting {
   readonly key: string;
@@ -37,11 +39,13 @@ export function settingsNeedingRestart(shown: readonly ShownSetting[], ini: stri
 }
 
 /** PgBouncer shows these as they are written. */
-const comparable =
-  /^(auth_(file|type)|client_tls_sslmode|default_pool_size|max_(db_connections|client_conn))$/;
+const comparable = /^(auth_(file|hba_file|type)|client_tls_sslmode|max_client_conn)$/;
+/** So it does with these, but the worker changes them in a managed pool. */
+const limits = /^(default_pool_size|max_db_connections)$/;
 
 /** False while the PgBouncer still runs with another file. */
 export function hasLoaded(shown: readonly ShownSetting[], ini: string): boolean {
-  const compared = shown.filter(({ key }) => comparable.test(key));
+  const isManaged = isManagedPool(iniSettings(ini));
+  const compared = shown.filter(({ key }) => comparable.test(key) || (!isManaged && limits.test(key)));
   return compared.length > 0 && differing(compared, ini).length === 0;
 }

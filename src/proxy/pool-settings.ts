@@ -1,5 +1,6 @@
 /** The settings of PgBouncer that an operator may change. Pure. */
 import { wrongUsage } from '../terminal/exit-codes.js';
+import { sessionsPerRole } from './pool-share.js';
 
 /** The pause, the lookup of clients and the required TLS depend on these. */
 const fixedNames = /^(pool_mode|admin_users|listen_\w+|auth_\w+|\w+_tls_(sslmode|\w+_file))$/;
@@ -17,6 +18,7 @@ export function settingLines(texts: readonly string[]): readonly string[] {
 }
 
 export const mildReset = 'server_reset_query=RESET ALL; RESET ROLE';
+export const sessionSettings = ['server_idle_timeout=10', mildReset];
 
 /**
  * A pool of release 0.5.0 goes on without these. Compose and the chart have their own copy. The reset keeps prepared
@@ -25,9 +27,7 @@ export const mildReset = 'server_reset_query=RESET ALL; RESET ROLE';
 export function newPoolSettings(capPerDatabase: number): readonly string[] {
   return [
     `max_db_connections=${capPerDatabase}`,
-    // One busy role must leave sessions to the others.
-    `default_pool_size=${Math.min(20, Math.floor(0.75 * capPerDatabase))}`,
-    'server_idle_timeout=10',
-    mildReset,
+    `default_pool_size=${sessionsPerRole(capPerDatabase)}`,
+    ...sessionSettings,
   ];
 }

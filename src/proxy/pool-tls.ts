@@ -1,9 +1,10 @@
-/** Finds the pools whose TLS no longer fits the client rules. A pool gets its TLS mode when its files are written. Pure. */
+/** Finds the pools whose TLS no longer fits the client rules. A manual pool gets its TLS mode when its files are written. Pure. */
 
 import type { Advice } from '../cluster/diagnosis/finding.js';
 import { requiresTlsIn } from '../postgres/upkeep/pool-console.js';
 import { type Rule, ruleText } from '../settings/hba/rules.js';
 import type { Platform } from '../text/platform-advice.js';
+import { isManagedPool } from './managed.js';
 
 export interface PoolSettings {
   /** HOST:PORT. */
@@ -14,7 +15,11 @@ export interface PoolSettings {
 
 /** `rule` asks clients for TLS. Null if every pool that answers does so too. */
 export function poolTlsAdvice(rule: Rule, pools: readonly PoolSettings[], platform: Platform): Advice | null {
-  const lax = pools.filter(({ settings }) => !requiresTlsIn(settings.get('client_tls_sslmode') ?? 'require'));
+  // The worker of a managed pool applies the rule there, or reports that it cannot.
+  const lax = pools.filter(
+    ({ settings }) =>
+      !isManagedPool(settings) && !requiresTlsIn(settings.get('client_tls_sslmode') ?? 'require'),
+  );
   if (lax.length === 0) return null;
   // The server sees only whether the pool has TLS, and not whether its client has.
   const passes = lax.some(({ settings }) => settings.get('server_tls_sslmode') !== 'disable');

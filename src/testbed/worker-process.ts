@@ -28,6 +28,8 @@ export class TestWorker {
   readonly logPath: string;
   /** The program that the next `start` runs. */
   program: string;
+  /** The next `start` runs the worker under this command, such as nsenter. */
+  wrapper: readonly string[] = [];
   readonly #options: WorkerOptions;
   #child: ChildProcess | null = null;
   /** The complete lines of the log that were last parsed, and their decisions. */
@@ -64,8 +66,8 @@ export class TestWorker {
     const log = openSync(this.logPath, 'a');
     const args = [this.program, ...this.command, ...extra];
     const { namespace } = this.#options.server;
-    const [command, before] =
-      namespace === null ? [process.execPath, []] : ['ip', ['netns', 'exec', namespace, process.execPath]];
+    const inNamespace = namespace === null ? [] : ['ip', 'netns', 'exec', namespace];
+    const [command = '', ...before] = [...inNamespace, ...this.wrapper, process.execPath];
     this.#child = spawn(command, [...before, ...args], {
       stdio: ['ignore', log, log],
       // Linux shares the CPU among sessions, and every backend has its own. On a real host the worker has one too.

@@ -6,7 +6,7 @@ import { shellWord } from './shell-word.js';
 export const renewProxies = "on each proxy's host, run: pgkeeper proxy-config --install";
 
 export function staleProxyAdvice(what: string): string {
-  return `If clients use HAProxy, it may not know ${what} yet. Then, ${renewProxies}`;
+  return `If clients use an HAProxy that no worker keeps current, it may not know ${what} yet. Then, ${renewProxies}`;
 }
 
 export const poolPathFix =

@@ -1,5 +1,5 @@
 /**
- * A host with the packages of HAProxy and PgBouncer freshly installed. It is a mount namespace with a private /etc.
+ * A host with the packages of HAProxy and PgBouncer freshly installed. It is a mount namespace with a private /etc and /var/lib.
  * The programs and dpkg-query are real. A script stands in for systemctl, and runs them as Debian's units do.
  */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
@@ -35,7 +35,7 @@ show)
   [ -e "$name.missing" ] && { echo LoadState=not-found; exit; }
   echo LoadState=loaded; echo Type=notify
   echo "ExecStart={ path=$(command -v "$name-13") ; argv[]=$name }"
-  [ "$name" = pgbouncer ] && echo User=nobody
+  [ "$name" = pgbouncer ] && echo User=nobody || grep -s ^User= haproxy.loaded
   runs && printf 'ActiveState=active\\nMainPID=%s\\n' "$pid" || printf 'ActiveState=inactive\\nMainPID=0\\n'
   [ -e "$name.enabled" ] && echo UnitFileState=enabled || echo UnitFileState=disabled
   { echo Restart=no; grep -s ^Restart= "$name.loaded"; } | tail -1
@@ -49,7 +49,9 @@ restart)
   stop
   rm "$name.broken" 2>/dev/null && { echo "Job for $name.service failed"; exit 1; }
   : > "$name.log"
-  if [ "$name" = haproxy ]; then NOTIFY_SOCKET=/nonexistent exec setsid haproxy-13 -Ws -f /etc/haproxy/haproxy.cfg $(cat /etc/haproxy/options 2>/dev/null)
+  start=$(sed -n 's/^ExecStart=//p' "$name.loaded" 2>/dev/null)
+  if [ -n "$start" ]; then NOTIFY_SOCKET=/nonexistent exec setsid setpriv --reuid=haproxy --regid=haproxy --clear-groups $start
+  elif [ "$name" = haproxy ]; then NOTIFY_SOCKET=/nonexistent exec setsid haproxy-13 -Ws -f /etc/haproxy/haproxy.cfg $(cat /etc/haproxy/options 2>/dev/null)
   else exec setsid setpriv --reuid=nobody --regid=nogroup --clear-groups pgbouncer-13 /etc/pgbouncer/pgbouncer.ini
   fi >> "$name.log" 2>&1 < /dev/null &
   pid=$!; echo $pid > "$name.pid"
@@ -66,6 +68,8 @@ export class ProxyHost {
     chmodSync(this.state, 0o755);
     const script = `cd "$0"; mkdir layers; mount -t tmpfs tmpfs layers; mkdir layers/upper layers/work
       mount -t overlay overlay -o "lowerdir=/etc,upperdir=$0/layers/upper,workdir=$0/layers/work" /etc
+      mkdir layers/lib layers/libwork
+      mount -t overlay overlay -o "lowerdir=/var/lib,upperdir=$0/layers/lib,workdir=$0/layers/libwork" /var/lib
       cd /etc; rm -rf haproxy pgbouncer pgkeeper-proxy systemd/system/haproxy.* systemd/system/pgbouncer.*
       grep -q ^haproxy: passwd || { echo haproxy:x:64123:64123::/:/bin/false >> passwd; echo haproxy:x:64123: >> group; }
       echo ready; exec cat`;
@@ -102,18 +106,28 @@ export class ProxyHost {
     return host;
   }
 
-  #inside(path: string): string {
+  /** The command that runs another one on this host. */
+  get wrapper(): readonly string[] {
+    return ['nsenter', `--mount=/proc/${this.#holder.pid}/ns/mnt`];
+  }
+
+  pidOf(name: Name): number {
+    return Number(readFileOrEmpty(join(this.state, `${name}.pid`)));
+  }
+
+  /** The path by which this process reaches a file of that host. */
+  inside(path: string): string {
     return `/proc/${this.#holder.pid}/root${path}`;
   }
 
   /** Null if it does not exist. */
   read(path: string): string | null {
-    return existsSync(this.#inside(path)) ? readFileSync(this.#inside(path), 'utf8') : null;
+    return existsSync(this.inside(path)) ? readFileSync(this.inside(path), 'utf8') : null;
   }
 
   write(path: string, text: string): void {
-    mkdirSync(dirname(this.#inside(path)), { recursive: true });
-    writeFileSync(this.#inside(path), text);
+    mkdirSync(dirname(this.inside(path)), { recursive: true });
+    writeFileSync(this.inside(path), text);
   }
 
   /** Creates one of the files that the stand-in looks for. The result removes it. */
@@ -157,7 +171,7 @@ export class ProxyHost {
 
   remove(): void {
     for (const name of names) {
-      const pid = Number(readFileOrEmpty(join(this.state, `${name}.pid`)));
+      const pid = this.pidOf(name);
       // Each leads a process group, which has HAProxy's workers too.
       if (pid > 0 && readFileOrEmpty(`/proc/${pid}/cmdline`).includes(name)) signalProcess(-pid, 'SIGKILL');
     }

@@ -20,6 +20,7 @@ export const closedWaitSeconds = { usual: '14.5', crowded: '4.5' } as const;
 /** A row of SHOW DATABASES. */
 export interface PoolDatabase {
   readonly name: string;
+  readonly host?: string | null;
   readonly paused?: number;
   readonly disabled?: number;
   readonly max_connections?: number;

@@ -5,6 +5,9 @@ import { unitFolder } from './installed-units.js';
 
 export const defaultProxyFolder = '/etc/pgkeeper-proxy';
 
+/** Has the files and the control socket of proxies that the local worker keeps current. */
+export const managedProxyFolder = '/var/lib/pgkeeper-proxy';
+
 /** The first line of each file of `proxy-config` has this, after the sign of a comment. */
 export const proxyMark = 'Written by pgkeeper proxy-config';
 
@@ -31,8 +34,34 @@ const poolLines = `# A stop waits for open transactions, and admits no client me
 TimeoutStopSec=10
 `;
 
+/** How the unit starts an HAProxy whose file the worker writes. */
+export interface ManagedStart {
+  readonly program: string;
+  readonly configFile: string;
+  readonly controlSocket: string;
+}
+
+function managedLines({ program, configFile, controlSocket }: ManagedStart): string {
+  return `# The server's user writes this file and reloads HAProxy, so no process of this unit may be root's.
+User=haproxy
+Group=haproxy
+NoNewPrivileges=yes
+LimitNOFILE=65536
+ExecStartPre=
+ExecStart=
+ExecStart=${program} -Ws -f ${configFile} -S ${controlSocket},mode,666
+ExecReload=
+ExecReload=${program} -Ws -f ${configFile} -c -q
+ExecReload=/bin/kill -USR2 $MAINPID
+`;
+}
+
 /** `folder` is that of --out. */
-export function proxyDropIn({ name }: ProxyService, folder: string): string {
+export function proxyDropIn(
+  { name }: ProxyService,
+  folder: string,
+  managed: ManagedStart | null = null,
+): string {
   const isPool = name === 'pgbouncer';
   return `# ${proxyMark} from ${JSON.stringify(folder)}.
 # Make your own changes with: systemctl edit ${name}
@@ -47,7 +76,7 @@ StartLimitIntervalSec=0
 [Service]
 Restart=always
 RestartSec=1
-${isPool ? poolLines : ''}`;
+${isPool ? poolLines : managed === null ? '' : managedLines(managed)}`;
 }
 
 /** Null unless `proxy-config` has written that drop-in. */

@@ -13,9 +13,9 @@ import { validateRulesOnNodes } from '../../cluster/requests/rules/check-on-node
 import { makeChange, validateSettingsOnNodes } from '../../cluster/requests/settings/change.js';
 import { outcomesOf } from '../../cluster/requests/settings/outcome.js';
 import { formatConninfo, formatHostPort } from '../../core/formats/conninfo.js';
-import { readUntil } from '../../poll-until.js';
-import { readStoredSettings } from '../../postgres/registry/cluster-settings.js';
-import { readStoredRules } from '../../postgres/registry/hba.js';
+import { pollUntil, readUntil } from '../../poll-until.js';
+import { beginSetting, readStoredSettings } from '../../postgres/registry/cluster-settings.js';
+import { readHbaServer, readStoredRules } from '../../postgres/registry/hba.js';
 import {
   installPoolLogin,
   isPoolLoginIntact,
@@ -48,6 +48,8 @@ export class ClusterChanges {
   }
 
   static async begin(master: Session, timeoutMs: number): Promise<ClusterChanges> {
+    // Several hosts may be set up at the same time. A session that has this lock can take it again.
+    await pollUntil({ everyMs: 250, timeoutMs }, () => beginSetting(master.client));
     await beginChange(master, await registeredCluster(master), 'proxy-config');
     return new ClusterChanges(master, timeoutMs);
   }
@@ -100,6 +102,14 @@ export class ClusterChanges {
       await validateRulesOnNodes(this.#master, answers, rules, this.#timeoutMs);
       requireApplied('the client rule', await applyRules(this.#master, answers, rules, this.#timeoutMs));
     });
+  }
+
+  /** Lets every role log in from these networks with its password, unless the cluster has shared rules already. */
+  async admitPasswords(networks: readonly string[]): Promise<void> {
+    const { client } = this.#master;
+    if ((await readStoredRules(client, 'current')) !== null) return;
+    const type = (await readHbaServer(client)).hasTls ? 'hostssl' : 'host';
+    await this.addRules(networks.map((network) => `${type} all all ${network} scram-sha-256`));
   }
 
   /** Returns why the pool was not registered, or nothing. A switchover fails while it cannot pause a running pool. */

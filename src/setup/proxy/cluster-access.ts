@@ -16,13 +16,16 @@ export interface ClusterAccess {
   readonly changing: <T>(work: (changes: ClusterChanges) => Promise<T>) => Promise<T>;
 }
 
-export function clusterAccessOf(options: ProxyOptions): ClusterAccess {
+export function clusterAccessOf(
+  options: ProxyOptions,
+  tell: (line: string) => void = printStderr,
+): ClusterAccess {
   const { actsAs } = options;
   const [conninfo, timeoutMs] = [conninfoOf(options), parseTimeout(options)];
   const asLogin = <T>(work: () => Promise<T>): Promise<T> => (actsAs ? actingAs(actsAs, work) : work());
   let announced = '';
   const announce = (line: string): void => {
-    if (line !== announced) printStderr(line);
+    if (line !== announced) tell(line);
     announced = line;
   };
   const changing = <T>(work: (changes: ClusterChanges) => Promise<T>): Promise<T> =>

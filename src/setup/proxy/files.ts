@@ -15,15 +15,17 @@ import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { proxyMark } from '../../process/systemd/proxy-units.js';
 import { requiresTls, takesMd5 } from '../../proxy/client-rules.js';
 import { haproxyCfg } from '../../proxy/haproxy-cfg.js';
+import { poolEntryHost, savedFileName, workerFiles } from '../../proxy/managed.js';
 import { formatUserlist, type PoolTls, passwordInUserlist, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
 import { capPerDatabase } from '../../proxy/pool-capacity.js';
-import { mildReset, newPoolSettings, settingLines } from '../../proxy/pool-settings.js';
+import { mildReset, newPoolSettings, sessionSettings, settingLines } from '../../proxy/pool-settings.js';
 import { splitConsoles } from '../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Inspection } from './inspect.js';
+import { includeLine, type ManagedFiles, managedFiles } from './managed/worker-files.js';
 import type { ProxyRequest } from './options.js';
-import { formatSaved, type Saved, savedFileName } from './saved-options.js';
+import { formatSaved, type Saved } from './saved-options.js';
 
 export interface Written {
   readonly files: readonly string[];
@@ -43,11 +45,15 @@ export interface FileWrite {
   readonly path: string;
   readonly text: string;
   readonly access: Partial<Access>;
+  /** The user who owns the folder. Root then reads and writes there only with that user's rights. */
+  readonly asUser?: Account;
 }
 
 export interface FilePlan extends Written {
   /** By the file's name. */
   readonly contents: ReadonlyMap<string, string>;
+  /** The files that the worker keeps current. Null for manual proxies. */
+  readonly managed: ManagedFiles | null;
   /** With the new hashes. */
   readonly saved: Saved;
   /** In the order of writing. */
@@ -72,17 +78,27 @@ export function planFiles(
 ): FilePlan {
   const { folder, bind, writePort, poolPort } = request;
   const { nodes, failoverMs, facts, dnsNames } = found;
-  const heading = [writtenBy];
-  const contents = new Map([
-    ['haproxy.cfg', haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs, dnsNames })],
-  ]);
+  const managed =
+    saved.installation?.managedBy === undefined
+      ? null
+      : managedFiles(request, found, {
+          pools: poolCountOf(request, found, saved),
+          verifiesServers: Boolean(found.serverCa),
+        });
+  const heading = [managed === null ? writtenBy : `${proxyMark}. Run it with --install to change an option.`];
+  const cfg =
+    managed?.texts.get(workerFiles.haproxy) ??
+    haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs, dnsNames });
+  const contents = new Map([['haproxy.cfg', cfg]]);
   let pool: Written['pool'] = null;
   if (poolPort !== null) {
     if (/\p{Cc}|^\s|\s$/u.test(facts.database))
       throw refused("pgbouncer.ini cannot hold the name of the registry's database; rename that database");
     const userlistFile = join(folder, 'userlist.txt');
     const password = passwordFor(found, readFileOrEmpty(userlistFile));
-    const tls = facts.hasTls || request.certificate !== null ? tlsOf(request, found, contents) : null;
+    // The servers may get TLS later, and the worker could not make a certificate then.
+    const hasTls = facts.hasTls || request.certificate !== null || managed !== null;
+    const tls = hasTls ? tlsOf(request, found, contents) : null;
     contents.set('userlist.txt', formatUserlist(password));
     contents.set(
       'pgbouncer.ini',
@@ -90,6 +106,7 @@ export function planFiles(
         heading,
         listen: { host: bind ?? '*', port: poolPort },
         target: { host: bind ?? '127.0.0.1', port: writePort },
+        ...(managed && { entryHost: poolEntryHost }),
         database: facts.database,
         userlistFile,
         takesMd5: takesMd5(facts),
@@ -132,6 +149,7 @@ export function planFiles(
     changed: changed.map(({ path }) => path),
     pool,
     contents,
+    managed,
     saved: next,
     writes: [
       ...copies.map(({ path, before }) => ({ path, text: before, access: { mode: 0o600 } })),
@@ -158,27 +176,33 @@ export function writeFiles({ folder }: ProxyRequest, { writes }: FilePlan): void
 
 export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
-/** In pgbouncer.ini, the last line for a name counts. */
-function furtherPoolLines(
-  { poolPort, poolLines }: ProxyRequest,
-  { capacity, consoles, poolHost, nodes }: Inspection,
-  { isOldPool, installation }: Saved,
-): string {
+/** The pools that share max_connections, with this one. */
+export function poolCountOf(
+  { poolPort }: ProxyRequest,
+  { consoles, poolHost, nodes }: Inspection,
+  { installation }: Saved,
+): number {
   const otherPools = splitConsoles(consoles)
     .map(formatHostPort)
     .filter((place) => place !== `${poolHost}:${poolPort}` && !installation?.pools.includes(place));
   // With --install, the first host leaves room for the pools of the other nodes.
   const expected = installation === null ? 1 : nodes.filter(({ isReplica }) => !isReplica).length;
-  const pools = Math.max(expected, new Set(otherPools).size + 1);
+  return Math.max(expected, new Set(otherPools).size + 1);
+}
+
+/** In pgbouncer.ini, the last line for a name counts. */
+function furtherPoolLines(request: ProxyRequest, found: Inspection, saved: Saved): string {
+  const { poolLines } = request;
+  const isManaged = saved.installation?.managedBy !== undefined;
   // PgBouncer's own reset would free session locks.
   const resets = poolLines.some((line) => line.startsWith('server_reset_query_always'));
-  const lines = [
-    ...(isOldPool
-      ? settingLines(resets ? [mildReset] : [])
-      : settingLines(newPoolSettings(capPerDatabase(capacity, pools)))),
-    ...poolLines,
-  ];
-  return lines.length === 0 ? '' : `\n; Change these with --set.\n${lines.join('')}`;
+  const cap = capPerDatabase(found.capacity, poolCountOf(request, found, saved));
+  const usual = isManaged ? sessionSettings : newPoolSettings(cap);
+  const lines = [...settingLines(saved.isOldPool ? (resets ? [mildReset] : []) : usual), ...poolLines];
+  const included = isManaged
+    ? `\n; The worker keeps this file current. Its lines replace those above.\n${includeLine}`
+    : '';
+  return included + (lines.length === 0 ? '' : `\n; Change these with --set.\n${lines.join('')}`);
 }
 
 /** Does nothing if this host has no HAProxy. */

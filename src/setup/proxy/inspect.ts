@@ -9,12 +9,13 @@ import { readFileRules, readHbaServer, readMemberships } from '../../postgres/re
 import { isPoolLoginIntact, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { type RuleFacts, workerRolesOf } from '../../proxy/client-rules.js';
-import type { Endpoint } from '../../proxy/haproxy-cfg.js';
+import type { Endpoint, ProxyNode } from '../../proxy/haproxy-cfg.js';
 import { type Capacity, readCapacity } from '../../proxy/pool-capacity.js';
 import { isLoopback, parseAddress } from '../../settings/hba/addresses.js';
 import { interfacesOfHost, resolveAddresses } from '../../settings/hba/known-logins.js';
 import { formatLocation, ruleOfRow } from '../../settings/hba/rules.js';
 import { sourceToward } from '../../settings/hba/source-address.js';
+import { consolesSetting } from '../../settings/pgbouncer.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { type HostNames, resolveHostNames } from './host-names.js';
 import { type ProxyNodes, proxyNodesOf } from './nodes.js';
@@ -48,19 +49,22 @@ export async function registeredCluster(session: Session): Promise<ClusterPoll> 
   return cluster;
 }
 
-export async function consolesOn({ client }: Session): Promise<string> {
-  const { rows } = await client.query<{ text: string | null }>(
-    "select current_setting('pg_keeper.pgbouncer', true) as text",
-  );
+export async function settingOn({ client }: Session, name: string): Promise<string> {
+  const { rows } = await client.query<{ text: string | null }>('select current_setting($1, true) as text', [
+    name,
+  ]);
   return rows[0]?.text ?? '';
 }
+
+export const consolesOn = (session: Session): Promise<string> => settingOn(session, consolesSetting);
 
 export async function inspectCluster(
   session: Session,
   cluster: ClusterPoll,
   request: ProxyRequest,
+  formerNodes: readonly ProxyNode[] = [],
 ): Promise<Inspection> {
-  const found = proxyNodesOf(cluster, request.withReplicas);
+  const found = proxyNodesOf(cluster, request.withReplicas, formerNodes);
   const servers = found.nodes.map(({ server }) => server);
   const place = await proxyAddress(request.bind, servers);
   const times = cluster.nodes

@@ -37,10 +37,23 @@ export function hasListenerReports(cluster: ClusterPoll): boolean {
   );
 }
 
-export function proxyNodesOf(cluster: ClusterPoll, withReplicas: boolean): ProxyNodes {
+/** `former` are the nodes of the present file. A node that does not answer stays as it is there. */
+export function proxyNodesOf(
+  cluster: ClusterPoll,
+  withReplicas: boolean,
+  former: readonly ProxyNode[] = [],
+): ProxyNodes {
   const { replicas = [] } = cluster;
+  const kept = (node: NodePoll): ProxyNode | undefined => {
+    const server = addressOf(node.voter.conninfo);
+    const isSame = (one: ProxyNode): boolean =>
+      one.name === node.voter.name && one.server.host === server?.host && one.server.port === server.port;
+    return answered(node) === null ? former.find(isSame) : undefined;
+  };
   const readers: readonly NodePoll[] = replicas.filter(
-    (one) => withReplicas && answered(one) !== null && !answered(one)?.observation.isDelayed,
+    (one) =>
+      withReplicas &&
+      (answered(one) === null ? kept(one) !== undefined : !answered(one)?.observation.isDelayed),
   );
   const polls = [...dataNodesOf(cluster), ...readers];
   const settingsOf = (node: NodePoll) => answered(node)?.keeperSettings;
@@ -65,7 +78,8 @@ export function proxyNodesOf(cluster: ClusterPoll, withReplicas: boolean): Proxy
         [`For every node: pgkeeper set 'pg_keeper.http_listen=${usualListener}'`],
       );
     const hasTls = Boolean(settingsSource && settingsOf(settingsSource)?.['http_cert_file']);
-    return { name, server, isReplica: readers.includes(node), listener: { host, port: listen.port, hasTls } };
+    const listener = kept(node)?.listener ?? { host, port: listen.port, hasTls };
+    return { name, server, isReplica: readers.includes(node), listener };
   });
   const places = nodes.map(({ listener }) => endpointText(listener));
   const shared = nodes.filter(

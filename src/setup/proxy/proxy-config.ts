@@ -3,7 +3,7 @@
 import { withSession } from '../../cluster/connection/session.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { formatHostPort } from '../../core/formats/conninfo.js';
-import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
+import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
 import { clusterAccessOf } from './cluster-access.js';
 import { planFiles, writeFiles } from './files.js';
@@ -35,6 +35,11 @@ export async function runProxyConfig(
       onMaster(conninfo, (master) => renewPools(master, timeoutMs, options.json === true)),
     );
   const saved = withGiven(readSaved(folderOf(options)), options, isGiven);
+  if (saved.installation?.managedBy !== undefined)
+    throw refused(
+      `${folderOf(options)} has the options of this host's proxies, which its worker keeps current`,
+      ['To change them, add --install. For the files of another host, name another directory with --out.'],
+    );
   const request = requestOf({ ...options, ...saved.options });
   const found = await asLogin(() =>
     withSession(conninfo, async (session) =>

@@ -27,6 +27,8 @@ export interface Progress {
 /** What --install has done, or would do. */
 export interface InstallOutcome {
   readonly isDryRun: boolean;
+  /** The local worker keeps the proxies current. */
+  readonly isManaged: boolean;
   readonly changes: readonly string[];
   /** By the program's name: start, reload, restart or none. */
   readonly services: Readonly<Record<string, string>>;
@@ -143,7 +145,12 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
       applied,
       needs,
       warnings: warnings.map(flat),
-      ...(outcome && { changes: outcome.changes, services: outcome.services, dry_run: outcome.isDryRun }),
+      ...(outcome && {
+        changes: outcome.changes,
+        services: outcome.services,
+        dry_run: outcome.isDryRun,
+        managed: outcome.isManaged,
+      }),
     });
   }
   const section = (title: string, lines: readonly string[]): void => {
@@ -185,13 +192,13 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
   for (const warning of warnings) printStderr(`warning: ${formatLines(warning)}`);
 }
 
-function summaryOf({ written }: Result, { isDryRun, changes }: InstallOutcome): string {
+function summaryOf({ written }: Result, { isDryRun, isManaged, changes }: InstallOutcome): string {
   if (isDryRun) return changes.length === 0 ? 'Nothing needs to change.' : 'The result would be this.';
   const state =
     written.pool === null
       ? 'HAProxy runs, leads to the master, and starts'
       : 'HAProxy and PgBouncer run, lead to the master, and start';
-  return `${changes.length === 0 ? 'Nothing has changed. ' : ''}${state} again after a crash or a boot.`;
+  return `${changes.length === 0 ? 'Nothing has changed. ' : ''}${state} again after a crash or a boot.${isManaged ? " This host's worker keeps the files current." : ''}`;
 }
 
 function poolNotes({ request, outcome, written: { pool } }: Result): readonly string[] {

@@ -3,14 +3,13 @@
 import { join } from 'node:path';
 import { poolAuthQuery } from '../../postgres/upkeep/pool-login.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { savedFileName } from '../../proxy/managed.js';
 import { settingLines } from '../../proxy/pool-settings.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { messageOf } from '../../text/error-text.js';
 import type { ProxyOptions } from './options.js';
-
-export const savedFileName = 'proxy-config.json';
 
 const remembered = [
   'bind',
@@ -34,6 +33,10 @@ export interface Installation {
   readonly pools: readonly string[];
   /** For each program, the hash of the files with which it has passed the last test. */
   readonly loaded: Readonly<Record<string, string>>;
+  /** The data directory of the worker that keeps the proxies current. Missing if they are manual. */
+  readonly managedBy?: string;
+  /** With `managedBy`: the program of HAProxy's unit, which validates the worker's files. */
+  readonly haproxyProgram?: string;
 }
 
 export interface Saved {

@@ -45,9 +45,14 @@ test('--help lists every public command in a group, one line each, and fits 80 c
   for (const command of newProgram().commands)
     assert.equal(
       out.includes(`\n  ${command.name()} `),
-      !['guard', 'check-for-worker', 'before-stop', 'upgrade-check', 'switch-version'].includes(
-        command.name(),
-      ),
+      ![
+        'guard',
+        'check-for-worker',
+        'update-proxies',
+        'before-stop',
+        'upgrade-check',
+        'switch-version',
+      ].includes(command.name()),
       command.name(),
     );
 });

@@ -23,6 +23,7 @@ import { withStopHint } from '../../../cluster/polls/server-down.js';
 import { readServerFacts, type ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { readForeignRows } from '../../../postgres/registry/foreign-rows.js';
+import { updateTopic } from '../../../proxy/managed.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson } from '../../../terminal/output.js';
@@ -33,6 +34,7 @@ import { formerMasterFindings } from './former-masters.js';
 import { guardFindings } from './guard.js';
 import { directoryFindings, settingFindings } from './host.js';
 import { lostSettingFindings } from './lost-lines.js';
+import { manualProxyAdvice } from './manual-proxies.js';
 import { missingPartFindings } from './missing/missing.js';
 import { poolLoginFindings } from './missing/pool-login.js';
 import { unitFileFindings } from './missing/unit-files.js';
@@ -96,6 +98,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
       : [
           ...(await directoryFindings(name, here.dataDirectory)),
           ...sharedBuffersAdvice(facts),
+          ...(cluster?.nodes.some(({ voter }) => voter.name === name) ? manualProxyAdvice(name, here) : []),
           ...(await copyRoomAdvice(name, here.dataDirectory)),
         ]),
     ...(await nextStartFindings(cluster, session.conninfo, here)),
@@ -158,7 +161,8 @@ async function withClusterFindings(
     ...(await publicationFindings(facts.name, session.client)),
     ...otherHostFindings(
       cluster,
-      ({ node, topic }) => topic === nextStartTopic || (node === facts.name && postmaster !== null),
+      ({ node, topic }) =>
+        topic === nextStartTopic || (node === facts.name && postmaster !== null && topic !== updateTopic),
     ),
     ...unread.map(unreadFinding),
   ];

@@ -11,9 +11,12 @@ import { consolesOf, faultOfPool, pollEach } from '../../../cluster/polls/pool-p
 import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { formatHostPort, withKeywords } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
-import { isOwnPool } from '../../../postgres/upkeep/pool-login.js';
+import { readConsoleSettings, show } from '../../../postgres/upkeep/pool-console.js';
+import { isOwnPool, poolRole } from '../../../postgres/upkeep/pool-login.js';
 import { localPlatform } from '../../../process/platform.js';
+import { isManagedPool } from '../../../proxy/managed.js';
 import { type Capacity, capPerDatabase, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
+import { demandsOf, type PoolRow, sessionsPerPool } from '../../../proxy/pool-share.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 
 export async function poolFindings(
@@ -58,7 +61,12 @@ export async function poolFindings(
     own.length === 0
       ? []
       : await readCapacity(client, cluster?.nodes.length ?? 1).then(
-          (capacity) => capacityFindings(own, capacity),
+          (capacity) =>
+            capacityFindings(
+              own,
+              capacity,
+              cluster?.nodes.filter(({ voter }) => voter.kind === 'node').length ?? 1,
+            ),
           (error: unknown) => [
             unreadFinding({
               node,
@@ -75,15 +83,43 @@ export async function poolFindings(
   ];
 }
 
-async function capacityFindings(logins: readonly string[], capacity: Capacity): Promise<readonly Finding[]> {
+async function capacityFindings(
+  logins: readonly string[],
+  capacity: Capacity,
+  nodes: number,
+): Promise<readonly Finding[]> {
   const { available, maxConnections, databases } = capacity;
-  const total = (await Promise.all(logins.map((one) => maxSessionsOf(one, capacity)))).reduce(
-    (a, b) => a + b,
+  const isManaged = await Promise.all(
+    logins.map(async (one) => isManagedPool(await readConsoleSettings(one))),
   );
-  if (total <= available) return [];
+  const share = sessionsPerPool(capacity, Math.max(nodes, logins.length));
+  const limits = await Promise.all(
+    logins.map((one, i) => (isManaged[i] ? share : maxSessionsOf(one, capacity))),
+  );
+  const total = limits.reduce((a, b) => a + b);
+  if (total <= available)
+    return (
+      await Promise.all(logins.filter((_, i) => isManaged[i]).map((one) => crowdedFindings(one, share)))
+    ).flat();
   const text = `the pools (${logins.map(formatHostPort).join(', ')}) may open ${total} sessions in ${databases.length} databases, but max_connections = ${maxConnections} leaves them ${available}: a burst locks other clients out`;
   const how =
     localPlatform() === 'run' ? 'in POOL_SET or pooler.settings' : 'with pgkeeper proxy-config --set';
   const fix = `raise max_connections with pgkeeper set, or give each pool max_db_connections=${capPerDatabase(capacity, logins.length)} ${how}`;
   return [about('warning', null, 'pool size', text, fix)];
+}
+
+/** A managed pool never exceeds its share. With a database for each session, its databases take turns. */
+async function crowdedFindings(login: string, share: number): Promise<readonly Finding[]> {
+  const { size } = demandsOf(await show<PoolRow>(login, 'POOLS'), poolRole);
+  if (size < share) return [];
+  const text = `${size} databases are in use in the pool ${formatHostPort(login)}, which has only ${share} sessions, so their clients wait for each other`;
+  return [
+    about(
+      'warning',
+      null,
+      'pool size',
+      text,
+      'raise max_connections with pgkeeper set, and run pgkeeper restart',
+    ),
+  ];
 }

@@ -7,6 +7,7 @@ import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { areLookupsPaused, askConsole, type PoolDatabase } from '../../../postgres/upkeep/pool-closure.js';
 import { poolAuthDatabase, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
 import { isFullError, isPasswordError, pastCachedError } from '../../../postgres/upkeep/pool-path.js';
+import { poolEntryHost } from '../../../proxy/managed.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { noRuleForPool } from '../../../text/proxy-advice.js';
 
@@ -50,6 +51,8 @@ export interface ProbeOptions {
   readonly passwords: (authFile: string | null) => Promise<readonly string[]>;
   /** Whether the master's client rules refuse every application from that address. */
   readonly isRefused: (source: string) => Promise<boolean>;
+  /** The sessions that HAProxy allows a managed pool. Null if that is not known. */
+  readonly sessionLimit?: () => number | null;
 }
 
 export class PoolProbe {
@@ -134,7 +137,10 @@ export class PoolProbe {
     const databases = await this.command<PoolDatabase>('SHOW DATABASES').catch(() => []);
     const { max_connections: max = 0, current_connections: used = 0 } =
       databases.find(({ name }) => name === dbname) ?? {};
-    return Number(max) > 0 && Number(used) >= Number(max) ? { kind: 'busy' } : verdict;
+    const limited = databases.filter(({ host }) => host === poolEntryHost);
+    const inAll = limited.reduce((sum, one) => sum + Number(one.current_connections ?? 0), 0);
+    const isAtLimit = inAll >= (this.#options.sessionLimit?.() ?? Number.POSITIVE_INFINITY);
+    return isAtLimit || (Number(max) > 0 && Number(used) >= Number(max)) ? { kind: 'busy' } : verdict;
   }
 
   /** Both tests, for an open pool. If applications use all sessions of the registry's database, the lookup decides. */

@@ -1,7 +1,9 @@
 /** The files that --install puts in place: whether it may replace them, and how it puts the old ones back. */
 
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
+import type { Account } from '../../../process/accounts.js';
+import { withRightsOf } from '../../../process/change-user.js';
 import { type Access, fileBehind } from '../../../process/files/access.js';
 import { makeFolder, removeEntry, replaceFile } from '../../../process/files/durable.js';
 import { listNames } from '../../../process/files/lookup.js';
@@ -9,6 +11,7 @@ import { isPackageDefault } from '../../../process/package-defaults.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import {
   folderInDropIn,
+  type ManagedStart,
   type ProxyService,
   proxyDropIn,
   proxyMark,
@@ -56,21 +59,41 @@ export async function configWrite(
   ]);
 }
 
-export function dropInWrite(service: ProxyService, folder: string, ownHashes: readonly string[]): FileWrite {
+export function dropInWrite(
+  service: ProxyService,
+  folder: string,
+  ownHashes: readonly string[],
+  managed: ManagedStart | null,
+): FileWrite {
   const { dropIn: path, name } = service;
   const old = readFileOrEmpty(path);
   if (
     old !== '' &&
-    old !== proxyDropIn(service, folderInDropIn(old) ?? folder) &&
+    ![null, managed].some((start) => old === proxyDropIn(service, folderInDropIn(old) ?? folder, start)) &&
     !ownHashes.includes(hashOf(old))
   )
     throw refused(`${path} was edited, so it was not replaced`, [
       `Make your changes with systemctl edit ${name}, remove that file, and repeat this command.`,
     ]);
-  return writeOf(path, proxyDropIn(service, folder));
+  return writeOf(path, proxyDropIn(service, folder, managed));
 }
 
-export function isInPlace({ path, text, access }: FileWrite): boolean {
+const maxUsersFileBytes = 16_000_000;
+
+/** Null unless it is an ordinary file that the user can read. */
+function readAs(user: Account, path: string): Buffer | null {
+  try {
+    return withRightsOf(user, () => {
+      const stats = lstatSync(path);
+      return stats.isFile() && stats.size < maxUsersFileBytes ? readFileSync(path) : null;
+    });
+  } catch {
+    return null;
+  }
+}
+
+export function isInPlace({ path, text, access, asUser }: FileWrite): boolean {
+  if (asUser !== undefined) return readAs(asUser, path)?.equals(Buffer.from(text)) === true;
   if (!existsSync(path) || readFileOrEmpty(path) !== text) return false;
   const { uid, mode } = accessOf(path);
   return mode === access.mode && uid === (access.uid ?? uid);
@@ -80,7 +103,18 @@ export function isInPlace({ path, text, access }: FileWrite): boolean {
 export class UndoableWrites {
   readonly #undo: (() => void)[] = [];
 
-  write({ path, text, access }: FileWrite): void {
+  write({ path, text, access, asUser }: FileWrite): void {
+    if (asUser !== undefined) {
+      const before = readAs(asUser, path);
+      const put = (content: string | Buffer): void =>
+        withRightsOf(asUser, () =>
+          replaceFile(path, content, { ...access, uid: asUser.uid, gid: asUser.gid }),
+        );
+      put(text);
+      // A new file may stay, because no program reads it after the other files are undone.
+      if (before !== null) this.#undo.push(() => put(before));
+      return;
+    }
     this.#makeFolder(dirname(path));
     const old = existsSync(path) ? { content: readFileSync(path), access: accessOf(path) } : null;
     replaceFile(path, text, access);

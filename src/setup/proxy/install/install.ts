@@ -1,7 +1,9 @@
 /** `pgkeeper proxy-config --install`: leaves HAProxy and the pool running as services of this host, and tests them. */
 
 import { formatHostPort } from '../../../core/formats/conninfo.js';
+import { pollUntil } from '../../../poll-until.js';
 import { renewPoolSessions } from '../../../postgres/upkeep/pool-console.js';
+import { lookUpAccount } from '../../../process/accounts.js';
 import { replaceFile } from '../../../process/files/durable.js';
 import { askYesNo } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
@@ -9,6 +11,8 @@ import { printStderr } from '../../../terminal/output.js';
 import { messageOf } from '../../../text/error-text.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../../host/plan.js';
 import { type ClusterAccess, clusterAccessOf } from '../cluster-access.js';
+import { makeManagedFolders } from '../managed/manager.js';
+import { tryUpdateLock } from '../managed/update-lock.js';
 import {
   consoleOf,
   manualNeedsOf,
@@ -20,8 +24,8 @@ import {
 import type { ProxyOptions } from '../options.js';
 import { type Progress, report } from '../report.js';
 import { isInPlace } from './host-files.js';
-import { type PoolProgram, type Prepared, type Program, prepare } from './prepare.js';
-import { reachableHost } from './running-pool.js';
+import { type Prepared, type Program, prepare } from './prepare.js';
+import { reachableHost, whilePaused } from './running-pool.js';
 import { HostChanges } from './services.js';
 import { readUnit } from './units.js';
 import {
@@ -37,15 +41,27 @@ interface InstallStep extends Step {
   readonly isTest?: boolean;
 }
 
-export async function runInstall(
+export interface InstallPlan {
+  readonly prepared: Prepared;
+  readonly steps: readonly InstallStep[];
+  /** The steps fill it in. */
+  readonly progress: Progress;
+  readonly isRegistered: () => boolean;
+  /** Null unless clients would lose their connections without the operator's consent. */
+  readonly interruption: string | null;
+  readonly timeoutMs: number;
+}
+
+/** Changes nothing. */
+export async function planInstall(
   options: ProxyOptions,
   isGiven: (name: string) => boolean,
-): Promise<ExitCode> {
+  access: ClusterAccess,
+): Promise<InstallPlan> {
   // PgBouncer's user must be able to enter the new folders.
   process.umask(0o022);
-  const access = clusterAccessOf(options);
   const prepared = await prepare(options, isGiven, access);
-  const { request, found, files, pool, otherPools } = prepared;
+  const { request, found, files, otherPools } = prepared;
   const progress: Progress = { applied: [], open: [], manual: manualNeedsOf(request, found) };
   const stepOf = ({ text, make }: Need): InstallStep => ({
     text,
@@ -69,9 +85,41 @@ export async function runInstall(
     ...hostSteps(prepared, access),
     ...[...removals, ...registration].map(stepOf),
   ];
+  return {
+    prepared,
+    steps,
+    progress,
+    isRegistered: () => wasRegistered || registration.some(({ text }) => progress.applied.includes(text)),
+    interruption: options.restart === true ? null : interruptionOf(prepared),
+    timeoutMs: access.timeoutMs,
+  };
+}
 
+export async function refuseInterruption({ interruption }: InstallPlan, hint: string): Promise<void> {
+  if (interruption !== null && !(await askYesNo(`${interruption}. Restart it?`)))
+    throw refused(`${interruption}; nothing was changed`, [hint]);
+}
+
+export async function withUpdateLock(
+  { prepared, timeoutMs }: InstallPlan,
+  work: () => Promise<void>,
+): Promise<void> {
+  const release = await pollUntil({ everyMs: 200, timeoutMs }, () => tryUpdateLock(prepared.request));
+  if (release === null)
+    throw refused("the worker or another proxy-config is changing this host's proxies", [
+      'Repeat this command.',
+    ]);
+  await work().finally(release);
+}
+
+export async function runInstall(
+  options: ProxyOptions,
+  isGiven: (name: string) => boolean,
+): Promise<ExitCode> {
+  const plan = await planInstall(options, isGiven, clusterAccessOf(options));
+  const { prepared, steps, progress, interruption } = plan;
+  const { request, found, files } = prepared;
   const isDryRun = options.dryRun === true;
-  const interruption = options.restart === true ? null : interruptionOf(pool);
   if (isDryRun)
     showPlan(
       'Plan for this host:',
@@ -79,23 +127,21 @@ export async function runInstall(
       interruption === null ? [] : [`${interruption}; that needs --restart`],
     );
   else {
-    if (interruption !== null && !(await askYesNo(`${interruption}. Restart it?`)))
-      throw refused(`${interruption}; nothing was changed`, [
-        'Add --restart to allow that. The clients must then connect again.',
-      ]);
-    await runSteps(steps);
+    await refuseInterruption(plan, 'Add --restart to allow that. The clients must then connect again.');
+    await withUpdateLock(plan, () => runSteps(steps));
   }
 
   const programs = programsOf(prepared);
   const outcome = {
     isDryRun,
+    isManaged: prepared.manager !== null,
     changes: steps
       .filter(({ isTest, text }) => !isTest && !progress.open.some((one) => one.text === text))
       .map(({ text }) => text),
     services: Object.fromEntries(programs.map(({ unit, action }) => [unit.service.name, action])),
     warnings: [...prepared.warnings, ...(isDryRun ? [] : await listenerWarnings(found.nodes))],
   };
-  const isRegistered = wasRegistered || registration.some(({ text }) => progress.applied.includes(text));
+  const isRegistered = plan.isRegistered();
   report({ request, found, written: files, progress, isRegistered, outcome }, options);
   if (isDryRun) printStderr(dryRunEnd);
   const open = [...progress.open.flatMap(({ details }) => details), ...found.closedListeners];
@@ -111,23 +157,29 @@ const programsOf = ({ haproxy, pool }: Prepared): readonly Program[] =>
   pool === null ? [haproxy] : [haproxy, pool];
 
 /** Null unless clients would lose their connections. */
-function interruptionOf(pool: PoolProgram | null): string | null {
+function interruptionOf({ haproxy, pool, directClients }: Prepared): string | null {
   const { clients = 0, whyRestart } = pool?.running ?? {};
-  return pool?.action === 'restart' && clients > 0
-    ? `PgBouncer has ${clients} ${clients === 1 ? 'client' : 'clients'} and must restart, because ${whyRestart}`
+  const counted = (count: number): string => `${count} ${count === 1 ? 'client' : 'clients'}`;
+  if (pool?.action === 'restart' && clients > 0)
+    return `PgBouncer has ${counted(clients)} and must restart, because ${whyRestart}`;
+  return haproxy.action === 'restart' && directClients > 0
+    ? `HAProxy has ${counted(directClients)} besides the pool and must restart, because a reload does not change its user`
     : null;
 }
 
 /** If one of them fails, the earlier ones are undone. */
 function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): readonly InstallStep[] {
-  const { request, found, master, host, haproxy, pool, writes, record } = prepared;
+  const { request, found, master, host, haproxy, pool, writes, record, manager } = prepared;
   const programs = programsOf(prepared);
   const units = programs.map(({ unit }) => unit);
   const changes = new HostChanges(timeoutMs);
-  const activation = ({ unit, action, places }: Program): readonly InstallStep[] =>
-    action === 'none'
-      ? []
-      : [{ text: `${action} ${unit.service.title}`, run: () => changes.activate(unit, action, places) }];
+  const activation = (program: Program): readonly InstallStep[] => {
+    const { unit, action, places } = program;
+    const activate = (): Promise<void> => changes.activate(unit, action, places);
+    const login = program === haproxy && action === 'restart' ? (pool?.running?.login ?? null) : null;
+    const run = login === null ? activate : (): Promise<void> => whilePaused(login, activate);
+    return action === 'none' ? [] : [{ text: `${action} ${unit.service.title}`, run }];
+  };
   const steps: InstallStep[] = [];
   if (found.lacksListeners)
     steps.push({
@@ -138,13 +190,19 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
   if (writes.length > 0)
     steps.push({
       text: `write ${[...new Set(writes.map(({ path }) => path))].join(', ')}`,
-      run: () => changes.write(writes),
+      run: () => {
+        if (manager !== null) makeManagedFolders(manager);
+        changes.write(writes);
+      },
     });
-  const hasNewDropIn = writes.some(({ path }) => path.endsWith('.conf'));
+  const hasNewDropIn = writes.some(({ path }) => units.some(({ service }) => service.dropIn === path));
   if (hasNewDropIn || units.some(({ isEnabled, isStale }) => !isEnabled || isStale))
     steps.push({
       text: `let systemd start ${units.map(({ service }) => service.title).join(' and ')} after a crash and a boot`,
-      run: () => changes.enable(units),
+      run: async () => {
+        await changes.enable(units);
+        if (manager !== null) await refuseRootUser(programs);
+      },
     });
   steps.push(...activation(haproxy), ...(pool === null ? [] : activation(pool)), {
     text: `log in on the master through HAProxy${pool === null ? '' : ' and through the pool'}`,
@@ -165,6 +223,15 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
     },
   });
   return steps.map((step) => ({ ...step, run: () => orRollBack(step, changes, prepared) }));
+}
+
+/** Comes before either program loads a file that the server's user can write. */
+async function refuseRootUser(programs: readonly Program[]): Promise<void> {
+  for (const { service } of programs.map(({ unit }) => unit))
+    if ((lookUpAccount((await readUnit(service)).user)?.uid ?? 0) === 0)
+      throw refused(`another drop-in lets systemd start ${service.title} as root`, [
+        `See systemctl cat ${service.name}, and remove its line User=.`,
+      ]);
 }
 
 async function refuseNoRestart(programs: readonly Program[]): Promise<void> {

@@ -32,6 +32,14 @@ export async function ownNodeAddress({ nodes, replicas = [], asked }: ClusterPol
   return sources.find((one) => one !== null && !isLoopbackText(one)) ?? own;
 }
 
+/** The names of the nodes with an address of this host. */
+export async function ownNodeNames({ nodes }: ClusterPoll): Promise<readonly string[]> {
+  const names = nodes.map(async ({ voter: { kind, name, conninfo } }) =>
+    kind === 'node' && (await localAddressOf(addressOf(conninfo)?.host ?? '')) !== null ? [name] : [],
+  );
+  return (await Promise.all(names)).flat();
+}
+
 /** `given` is the value of --bind. A saved address lasts, unless it was the node's. */
 export function chooseBind(given: string | undefined, saved: Saved, own: string | null): string {
   const bind = given ?? (saved.installation?.followsNode ? own : (saved.options.bind ?? own));

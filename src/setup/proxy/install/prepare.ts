@@ -8,30 +8,43 @@ import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import {
   haproxyService,
   installedProxyFolder,
+  type ManagedStart,
   type ProxyService,
   poolService,
   proxyDropIn,
   proxyMark,
 } from '../../../process/systemd/proxy-units.js';
 import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
+import { controlSocket, savedFileName, workerFiles } from '../../../proxy/managed.js';
 import { passwordInUserlist } from '../../../proxy/pgbouncer-ini.js';
+import { hostSetupSetting, parseHostSetup } from '../../../settings/host-setup.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { isRoot } from '../../host/owner.js';
-import { unitProperty } from '../../units/services.js';
 import { consoleAt } from '../changes.js';
 import type { ClusterAccess } from '../cluster-access.js';
 import { type FilePlan, type FileWrite, hashOf, planFiles, usualPoolUser } from '../files.js';
-import { type Inspection, inspectCluster, registeredCluster } from '../inspect.js';
+import { type Inspection, inspectCluster, registeredCluster, settingOn } from '../inspect.js';
+import { findManager, type Manager } from '../managed/manager.js';
+import { withIncluded } from '../managed/worker-files.js';
 import { consoleOf, registeredPools } from '../needs.js';
 import { folderOf, type ProxyOptions, type ProxyRequest, requestOf } from '../options.js';
-import { formatSaved, readSaved, type Saved, savedFileName, withGiven } from '../saved-options.js';
+import { formatSaved, readSaved, type Saved, withGiven } from '../saved-options.js';
 import { configWrite, dropInWrite, hashesIn, isInPlace } from './host-files.js';
-import { chooseBind, listenAddressOf, ownNodeAddress } from './own-address.js';
+import { chooseBind, listenAddressOf, ownNodeAddress, ownNodeNames } from './own-address.js';
 import { findOtherPools, type OtherPools } from './registration.js';
 import { consoleLogin, inspectPool, type RunningPool, reachableHost } from './running-pool.js';
 import { type Action, actionFor } from './services.js';
-import { readUnit, refuseOtherConfig, refuseUsedPort, type Unit, withoutInstall } from './units.js';
-import { validateHaproxy, validatePool } from './validate.js';
+import {
+  directClientsOf,
+  readUnit,
+  refuseActiveSocket,
+  refuseOtherConfig,
+  refuseUsedPort,
+  runsManaged,
+  type Unit,
+  withoutInstall,
+} from './units.js';
+import { isValidFor, validateHaproxy, validatePool } from './validate.js';
 import { findMasterLogin, type MasterLogin, refuseUnseenMaster } from './verify.js';
 
 export interface Program {
@@ -60,6 +73,10 @@ export interface Prepared {
   /** The IP address of the listeners. */
   readonly host: string;
   readonly haproxy: Program;
+  /** The connections to HAProxy's ports, apart from the pool's. A restart ends them. */
+  readonly directClients: number;
+  /** Null for manual proxies. */
+  readonly manager: Manager | null;
   readonly pool: PoolProgram | null;
   readonly otherPools: OtherPools;
   /** The files that are not in place yet, in the order of writing. */
@@ -72,11 +89,15 @@ export interface Prepared {
 interface Cluster extends Pick<Prepared, 'request' | 'found' | 'master' | 'host'> {
   readonly saved: Saved;
   readonly followsNode: boolean;
+  /** The nodes on this host. Null unless pg_keeper.host_setup asks for managed proxies. */
+  readonly managingNodes: readonly string[] | null;
 }
 
 interface Context extends Cluster {
   readonly files: FilePlan;
   readonly ownHashes: readonly string[];
+  readonly manager: Manager | null;
+  readonly start: ManagedStart | null;
 }
 
 export async function prepare(
@@ -103,15 +124,28 @@ export async function prepare(
       const host = await listenAddressOf(request.bind, own);
       const master = await findMasterLogin(session, poll);
       const found = await inspectCluster(session, poll, request);
-      return { request, found, master, host, saved, followsNode: bind === own };
+      const { parts } = parseHostSetup(await settingOn(session, hostSetupSetting));
+      const managingNodes = parts.includes('pool') ? await ownNodeNames(poll) : null;
+      return { request, found, master, host, saved, followsNode: bind === own, managingNodes };
     }),
   );
   const { request, found, master, host, followsNode } = cluster;
-  const installation = { pools: [], loaded: {}, ...before.installation, followsNode };
+  const { pools = [], loaded = {} } = before.installation ?? {};
   const user = lookUpAccount(poolUnit?.user ?? '') ?? usualPoolUser();
-  const files = planFiles(request, found, { ...cluster.saved, installation }, user);
+  const managedBy = (one: Manager | null) =>
+    one && { managedBy: one.dataDirectory, haproxyProgram: haproxyUnit.program };
+  const filesFor = (one: Manager | null): FilePlan =>
+    planFiles(
+      request,
+      found,
+      { ...cluster.saved, installation: { followsNode, pools, loaded, ...managedBy(one) } },
+      user,
+    );
+  const { manager, whyManual } = await chooseManager(cluster, haproxyUnit, poolUnit, filesFor);
+  const files = filesFor(manager);
+  const start = manager && { program: haproxyUnit.program, configFile: workerFiles.haproxy, controlSocket };
   const ownHashes = [before, readSaved(installedFolder)].flatMap(hashesIn);
-  const context = { ...cluster, files, ownHashes };
+  const context = { ...cluster, files, ownHashes, manager, start };
   const haproxy = await prepareHaproxy(haproxyUnit, context);
   const pool = poolUnit && (await preparePool(poolUnit, context));
   const programs = pool === null ? [haproxy] : [haproxy, pool];
@@ -121,10 +155,10 @@ export async function prepare(
   const otherPools =
     pool === null
       ? { former: [], silent: [] }
-      : await findOtherPools(found, place, installation.pools, pool.running?.listeners ?? []);
+      : await findOtherPools(found, place, pools, pool.running?.listeners ?? []);
   const dropIns = programs.map(({ unit: { service } }) => [
     service.unit,
-    hashOf(proxyDropIn(service, folder)),
+    hashOf(proxyDropIn(service, folder, start)),
   ]);
   const savedWith = (loaded: readonly Program[]): FileWrite => ({
     path: join(folder, savedFileName),
@@ -135,9 +169,10 @@ export async function prepare(
         followsNode,
         pools:
           pool === null
-            ? installation.pools
-            : [...new Set([...installation.pools, ...otherPools.former, ...(place === null ? [] : [place])])],
+            ? pools
+            : [...new Set([...pools, ...otherPools.former, ...(place === null ? [] : [place])])],
         loaded: Object.fromEntries(loaded.map(({ unit, hash }) => [unit.service.name, hash])),
+        ...managedBy(manager),
       },
     }),
     access: { mode: 0o644 },
@@ -149,6 +184,11 @@ export async function prepare(
     ...programs.flatMap((one) => one.writes),
   ].filter((write) => !isInPlace(write));
   const warnings = [
+    ...(whyManual === null
+      ? []
+      : [
+          `no worker keeps these proxies current, because ${whyManual}; repeat this command here after each change of the nodes, the client rules or max_connections`,
+        ]),
     ...otherPools.silent.map(
       (at) =>
         `the pool ${at} does not answer; if it is gone for good, run: pgkeeper proxy-config --remove-pool ${at}`,
@@ -162,12 +202,36 @@ export async function prepare(
     master,
     host,
     haproxy,
+    directClients: directClientsOf(haproxyUnit, [request.writePort, request.readPort], poolUnit),
+    manager,
     pool,
     otherPools,
     writes,
     record: savedWith(programs),
     warnings,
   };
+}
+
+/** `whyManual` is null unless the cluster asks for managed proxies, and this host cannot have them. */
+async function chooseManager(
+  { request, managingNodes }: Cluster,
+  haproxy: Unit,
+  pool: Unit | null,
+  filesFor: (manager: Manager) => FilePlan,
+): Promise<{ readonly manager: Manager | null; readonly whyManual: string | null }> {
+  if (managingNodes === null) return { manager: null, whyManual: null };
+  const manager = findManager(request, managingNodes, pool?.user ?? null);
+  if (typeof manager === 'string') return { manager: null, whyManual: manager };
+  if (request.lines?.length) {
+    const cfg = filesFor(manager).contents.get('haproxy.cfg') ?? '';
+    const needsRoot = request.lines.some((line) =>
+      /^global: *(chroot|user|group|uid|gid)\b|: *bind +\S*:(\d{1,3}|10[01]\d|102[0-3])\b/.test(line),
+    );
+    for (const user of [manager.owner, manager.haproxyUser])
+      if (needsRoot || !(await isValidFor(user, haproxy, cfg)))
+        return { manager: null, whyManual: "a line of --haproxy needs root's rights" };
+  }
+  return { manager, whyManual: null };
 }
 
 /** For a run without --pooler on a host that has a pool, or had one before it was replaced. */
@@ -190,20 +254,27 @@ function omittedPoolWarnings(found: Inspection, host: string): readonly string[]
 async function filesOf(
   service: ProxyService,
   names: readonly string[],
-  { request, files, saved, ownHashes }: Context,
+  { request, files, saved, ownHashes, manager, start }: Context,
 ): Promise<Pick<Program, 'writes' | 'hash'> & { readonly isLoaded: boolean }> {
   const texts = names.map((name) => files.contents.get(name) ?? '');
   const config = await configWrite(service, texts[0] ?? '', ownHashes);
   const hash = hashOf(JSON.stringify(texts));
+  const isOfPool = (path: string): boolean =>
+    path === workerFiles.poolSettings || path === workerFiles.poolRules;
+  const ofWorker = [...(files.managed?.texts ?? [])].flatMap(([path, text]): readonly FileWrite[] =>
+    manager !== null && isOfPool(path) === (service === poolService)
+      ? [{ path, text, access: { mode: 0o644 }, asUser: manager.owner }]
+      : [],
+  );
   return {
-    writes: [config, dropInWrite(service, request.folder, ownHashes)],
+    writes: [...ofWorker, config, dropInWrite(service, request.folder, ownHashes, start)],
     hash,
-    isLoaded: isInPlace(config) && saved.installation?.loaded[service.name] === hash,
+    isLoaded: [config, ...ofWorker].every(isInPlace) && saved.installation?.loaded[service.name] === hash,
   };
 }
 
 async function prepareHaproxy(unit: Unit, context: Context): Promise<Program> {
-  const { request, found, files, master, host } = context;
+  const { request, found, files, master, host, manager } = context;
   const { isLoaded, ...rest } = await filesOf(unit.service, ['haproxy.cfg'], context);
   const [write, read] = [
     { host, port: request.writePort },
@@ -212,7 +283,8 @@ async function prepareHaproxy(unit: Unit, context: Context): Promise<Program> {
   refuseOtherConfig(unit);
   refuseUsedPort(unit, write, '--write-port');
   refuseUsedPort(unit, read, '--read-port');
-  const action = actionFor(unit, isLoaded, false);
+  // A reload changes neither the user nor the file of a running HAProxy.
+  const action = actionFor(unit, isLoaded, runsManaged(unit) !== (manager !== null));
   if (action !== 'none') {
     await validateHaproxy(unit, files.contents.get('haproxy.cfg') ?? '');
     if (!found.lacksListeners) await refuseUnseenMaster(found.nodes, master.name);
@@ -229,16 +301,14 @@ async function preparePool(unit: Unit, context: Context): Promise<PoolProgram> {
   const { isLoaded, ...rest } = await filesOf(unit.service, ['pgbouncer.ini', ...secrets], context);
   const place = { host, port: request.poolPort ?? 0 };
   refuseOtherConfig(unit);
-  if ((await unitProperty('pgbouncer.socket', 'ActiveState')) === 'active')
-    throw refused('pgbouncer.socket is active, so PgBouncer would ignore its address and port', [
-      'Run systemctl disable --now pgbouncer.socket, and repeat this command.',
-    ]);
+  await refuseActiveSocket();
   refuseUsedPort(unit, place, '--pool-port');
-  const ini = files.contents.get('pgbouncer.ini') ?? '';
+  const ini = withIncluded(files.contents.get('pgbouncer.ini') ?? '', files.managed);
   const oldPassword = passwordInUserlist(readFileOrEmpty(join(request.folder, 'userlist.txt'))) ?? password;
   const running = unit.pid === null ? null : await inspectPool(unit.pid, ini, [password, oldPassword]);
   const action = actionFor(unit, isLoaded, Boolean(running?.whyRestart));
-  if (action !== 'none') await validatePool(unit, user, request.folder, files.contents);
+  if (action !== 'none')
+    await validatePool(unit, user, request.folder, new Map(files.contents).set('pgbouncer.ini', ini));
   const login = consoleLogin(consoleAt({ ...place, host: reachableHost(host) }), password);
   return { ...rest, unit, action, places: [place], running, ini, login };
 }

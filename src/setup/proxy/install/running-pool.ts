@@ -1,11 +1,13 @@
-/** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. */
+/** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. It can also pause that pool. */
 
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import { examineConsole, pausedAlready, show } from '../../../postgres/upkeep/pool-console.js';
+import { queryWithTimeout } from '../../../postgres/client/connect.js';
+import { examineConsole, pausedAlready, show, withConsole } from '../../../postgres/upkeep/pool-console.js';
 import { poolRole, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
 import { isWildcard, socketsOf, type TcpSocket } from '../../../process/tcp-sockets.js';
 import { type ShownSetting, settingsNeedingRestart } from '../../../proxy/pool-reload.js';
 import { refused } from '../../../terminal/exit-codes.js';
+import { maskedMessageOf } from '../../../text/error-text.js';
 import { consoleAt } from '../changes.js';
 
 export interface RunningPool {
@@ -61,4 +63,29 @@ export async function inspectPool(
     whyRestart: 'it does not run with the files of pgkeeper, or does not answer',
     clients: sockets.filter(isClient).length,
   };
+}
+
+const pauseTimeoutMs = 5000;
+
+/** The pool's clients wait between two transactions during `work`, so they get no error when HAProxy restarts. */
+export async function whilePaused(login: string, work: () => Promise<void>): Promise<void> {
+  const send = (command: string): Promise<unknown> =>
+    withConsole(login, 'pgkeeper', (client) => queryWithTimeout(client, command, [], pauseTimeoutMs));
+  // An interrupted command must not leave the pool paused.
+  const ignore = (): void => undefined;
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+  for (const signal of signals) process.on(signal, ignore);
+  try {
+    await send('PAUSE').catch((error: unknown) => {
+      throw refused(`the pool could not be paused for the restart of HAProxy: ${maskedMessageOf(error)}`, [
+        'Repeat this command when no long transaction runs through the pool.',
+      ]);
+    });
+    await work();
+  } finally {
+    await send('RESUME').catch((error: unknown) => {
+      if (!/not paused/i.test(maskedMessageOf(error))) throw error;
+    });
+    for (const signal of signals) process.off(signal, ignore);
+  }
 }

@@ -8,7 +8,9 @@ import { ownersOf } from '../../../process/socket-owners.js';
 import type { ProxyService } from '../../../process/systemd/proxy-units.js';
 import { childrenOf, listensAt, socketsOf, tcpSockets } from '../../../process/tcp-sockets.js';
 import { type Endpoint, endpointText } from '../../../proxy/haproxy-cfg.js';
+import { workerFiles } from '../../../proxy/managed.js';
 import { refused } from '../../../terminal/exit-codes.js';
+import { unitProperty } from '../../units/services.js';
 
 export interface Unit {
   readonly service: ProxyService;
@@ -83,11 +85,34 @@ export function readsOnly(configFile: string, words: readonly string[]): boolean
   return words.includes(configFile) && !others.some(hasSites);
 }
 
+/** It runs with the worker's file. */
+export function runsManaged({ pid }: Unit): boolean {
+  return pid !== null && readProcFile(pid, 'cmdline').split('\0').includes(workerFiles.haproxy);
+}
+
+export async function refuseActiveSocket(): Promise<void> {
+  if ((await unitProperty('pgbouncer.socket', 'ActiveState')) === 'active')
+    throw refused('pgbouncer.socket is active, so PgBouncer would ignore its address and port', [
+      'Run systemctl disable --now pgbouncer.socket, and repeat this command.',
+    ]);
+}
+
+/** The connections to these ports of a running HAProxy, apart from those of `pool`. */
+export function directClientsOf(haproxy: Unit, ports: readonly number[], pool: Unit | null): number {
+  const ofPool = pool === null ? [] : socketsOf(processesOf(pool));
+  return socketsOf(processesOf(haproxy)).filter(
+    ({ isListening, port, peerHost, peerPort }) =>
+      !isListening &&
+      ports.includes(port) &&
+      !ofPool.some((one) => one.host === peerHost && one.port === peerPort),
+  ).length;
+}
+
 /** Such a program serves somebody else. It would never read the new file, or apply its defaults to their sites. */
 export function refuseOtherConfig({ pid, service: { name, title, configFile } }: Unit): void {
   if (pid === null) return;
   const words = readProcFile(pid, 'cmdline').split('\0');
-  if (!readsOnly(configFile, words))
+  if (!readsOnly(configFile, words) && !readsOnly(workerFiles.haproxy, words))
     throw refused(`${title} does not run with ${configFile} alone, but as: ${words.join(' ').trim()}`, [
       `See systemctl cat ${name}, and /etc/default/${name}.`,
       withoutInstall,
@@ -95,7 +120,7 @@ export function refuseOtherConfig({ pid, service: { name, title, configFile } }:
 }
 
 /** A second HAProxy would start without an error, and share the connections with the first. */
-export function refuseUsedPort(unit: Unit, { host, port }: Endpoint, flag: string): void {
+export function refuseUsedPort(unit: Unit, { host, port }: Endpoint, flag: string | null): void {
   const own = new Set(socketsOf(processesOf(unit)).map(({ file }) => file));
   const foreign = tcpSockets().filter((one) => listensAt(one, host, port) && !own.has(one.file));
   if (foreign.length === 0) return;
@@ -104,6 +129,6 @@ export function refuseUsedPort(unit: Unit, { host, port }: Endpoint, flag: strin
   );
   throw refused(
     `${endpointText({ host, port })} is in use outside ${unit.service.unit}${owners.length === 0 ? '' : `, by ${owners.join(', ')}`}`,
-    [`Stop that program, or give another port with ${flag}.`],
+    [`Stop that program${flag === null ? '' : `, or give another port with ${flag}`}.`],
   );
 }

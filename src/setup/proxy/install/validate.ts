@@ -28,7 +28,7 @@ function complaintsOf({ output, exit }: CommandResult): readonly string[] {
   return output.match(/(\[ALERT]|\bERROR |\bFATAL ).*/g) ?? [output || exit];
 }
 
-export async function validateHaproxy({ program }: Unit, cfg: string): Promise<void> {
+export async function validateHaproxy({ program }: Pick<Unit, 'program'>, cfg: string): Promise<void> {
   const result = await inScratchFolder((cwd) => {
     replaceFile(join(cwd, 'haproxy.cfg'), cfg);
     return runProgram(program, ['-c', '-f', 'haproxy.cfg'], { timeoutMs, cwd, readsAll: true });
@@ -40,6 +40,31 @@ export async function validateHaproxy({ program }: Unit, cfg: string): Promise<v
     ]);
 }
 
+/** Whether HAProxy accepts the file if that user starts it. A line of --haproxy may name a file that only root can read. */
+export async function isValidFor(user: Account, { program }: Unit, cfg: string): Promise<boolean> {
+  const result = await inScratchFolder((cwd) => {
+    replaceFile(join(cwd, 'haproxy.cfg'), cfg, user);
+    giveTo(user, cwd);
+    return runProgram(program, ['-c', '-f', 'haproxy.cfg'], {
+      timeoutMs,
+      cwd,
+      asOwnerOf: cwd,
+      readsAll: true,
+    });
+  });
+  return result.ok;
+}
+
+export async function refuseOldPool({ program }: Pick<Unit, 'program'>, otherWay = ''): Promise<void> {
+  const old = tooOldPgBouncer(
+    (await runProgram(program, ['--version'], { timeoutMs, readsAll: true })).output,
+  );
+  if (old !== null)
+    throw refused(`this host has PgBouncer ${old}, and the pool needs ${oldestPgBouncer} or newer`, [
+      `Install it from the PostgreSQL project's repository${otherWay}.`,
+    ]);
+}
+
 /** PgBouncer has no check of its file, and a reload hides errors. So a second one starts, without a TCP port. */
 export async function validatePool(
   { program, pidFile, service }: Unit,
@@ -47,13 +72,7 @@ export async function validatePool(
   folder: string,
   contents: ReadonlyMap<string, string>,
 ): Promise<void> {
-  const old = tooOldPgBouncer(
-    (await runProgram(program, ['--version'], { timeoutMs, readsAll: true })).output,
-  );
-  if (old !== null)
-    throw refused(`this host has PgBouncer ${old}, and the pool needs ${oldestPgBouncer} or newer`, [
-      "Install it from the PostgreSQL project's repository, or give --no-pooler.",
-    ]);
+  await refuseOldPool({ program }, ', or give --no-pooler');
   const ini = contents.get('pgbouncer.ini') ?? '';
   if (pidFile !== null && !iniSettings(ini).get('pidfile'))
     throw refused(`${service.unit} starts PgBouncer in the background, which needs a pid file`, [

@@ -12,13 +12,14 @@ import {
   proxyMark,
 } from '../../../../process/systemd/proxy-units.js';
 import { enabledUnits, unitSearchPath } from '../../../../process/systemd/unit-definitions.js';
+import { savedFileName } from '../../../../proxy/managed.js';
 import { iniSettings } from '../../../../proxy/pool-reload.js';
 import { shellWord } from '../../../../text/shell-word.js';
 
 /** `root` is the folder that stands for `/`. */
 export function proxyFileFindings(node: string, root = '/'): readonly Finding[] {
   const host = hostAt(root);
-  const record = join(installedProxyFolder(host.read), 'proxy-config.json');
+  const record = join(installedProxyFolder(host.read), savedFileName);
   const installed = installedPrograms(host.read(record));
   // `systemctl disable` retires a program.
   const enabled = enabledUnits(unitSearchPath.map((folder) => join(root, folder)));

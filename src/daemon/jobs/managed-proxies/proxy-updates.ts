@@ -1,0 +1,170 @@
+/**
+ * Keeps the files of this host's managed proxies current. It watches what they depend on, and runs `update-proxies` after
+ * a change. That is a process of its own, because it polls the cluster and starts programs, which must not delay the lease.
+ */
+import { readFile, realpath, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type pg from 'pg';
+import type { Logger } from '../../../logging.js';
+import { queryRows } from '../../../postgres/registry/cluster-settings.js';
+import type { FailedCheck } from '../../../postgres/reports/login-report.js';
+import { describeFailure, runProgram } from '../../../process/run-command.js';
+import { haproxyService, installedProxyFolder } from '../../../process/systemd/proxy-units.js';
+import {
+  managerIn,
+  type PoolLimits,
+  savedFileName,
+  type UpdateResult,
+  updateTopic,
+  workerFiles,
+} from '../../../proxy/managed.js';
+import type { WorkerSources } from '../../../settings/cluster/validate.js';
+import type { Settings } from '../../../settings/settings.js';
+import { sourcesEnvironment } from '../../../settings/worker-sources.js';
+import { runtimePath } from '../../../terminal/runtime-path.js';
+import type { Worker } from '../../../worker/worker.js';
+import type { Next, WithSession } from '../scheduler.js';
+import type { SharedSession } from '../shared-session.js';
+import type { Situation } from '../situation.js';
+
+export const proxyUpdatesEveryMs = 10_000;
+/** Finds what only another node knows, such as the port of its listener. */
+const refreshMs = 600_000;
+const firstRetryMs = 15_000;
+const timeoutMs = 120_000;
+const connectMs = 3000;
+
+/** Changes whenever the master has something new for the proxies. */
+const inputsSql = `select md5(concat_ws(' ',
+  (select string_agg(concat(name, conninfo), ' ' order by name) from pgkeeper.node_info),
+  (select string_agg(concat(name, conninfo), ' ' order by name) from pgkeeper.replica_info),
+  (select string_agg(r::text, ' ') from pg_hba_file_rules r),
+  (select string_agg(concat(roleid, '>', member), ' ' order by roleid, member) from pg_auth_members),
+  (select string_agg(concat(current_setting(name, true), ';'), '') from unnest($1::text[]) name))) as inputs`;
+const inputSettings = [
+  ...['max_connections', 'superuser_reserved_connections', 'reserved_connections', 'ssl'],
+  ...['node_name', 'pgbouncer', 'http_listen', 'http_cert_file', 'keepalive_time', 'keepalive_count'].map(
+    (name) => `pg_keeper.${name}`,
+  ),
+];
+
+export interface ProxyUpdatesOptions {
+  readonly nodeName: string;
+  readonly worker: Pick<Worker, 'isDrill'>;
+  readonly sources: WorkerSources;
+  readonly settings: () => Pick<Settings, 'hostSetup' | 'dataDirectory'>;
+  readonly situation: () => Situation;
+  readonly sessionOnMaster: SharedSession;
+  readonly masterConninfo: () => string | null;
+  readonly logger: Pick<Logger, 'info' | 'warn' | 'debug'>;
+  /** The fault or the pool's limits have changed, or a program was reloaded. */
+  readonly onChange: () => void;
+}
+
+export class ProxyUpdates {
+  /** Root has handed this host's proxies to this worker. */
+  isManaging = false;
+  pool: PoolLimits | null = null;
+  faults: readonly FailedCheck[] = [];
+  readonly #options: ProxyUpdatesOptions;
+  /** What the last update has seen, and until when it counts. */
+  #last = { inputs: '', until: 0 };
+  #failures = 0;
+
+  constructor(options: ProxyUpdatesOptions) {
+    this.#options = options;
+  }
+
+  async run(withSession: WithSession): Promise<Next> {
+    const { situation, logger, onChange } = this.#options;
+    const saved = await this.#savedOptions();
+    if (this.isManaging !== (saved !== null)) {
+      [this.isManaging, this.pool, this.faults] = [saved !== null, null, []];
+      this.#last = { inputs: '', until: 0 };
+      onChange();
+    }
+    if (saved === null || !situation().isCalm) return 'idle';
+    const ofCluster = await this.#readInputs(withSession).catch((error: unknown) => {
+      logger.debug(`the inputs of the proxies cannot be read: ${error}`);
+    });
+    if (ofCluster === undefined) return 'idle';
+    const inputs = async (): Promise<string> => `${ofCluster} ${saved} ${await fileStamps()}`;
+    if ((await inputs()) === this.#last.inputs && performance.now() < this.#last.until) return 'idle';
+    const result = await this.#update();
+    if (result.state === 'postponed') {
+      logger.debug(`the update of the proxies is postponed: ${result.why}`);
+      return 'idle';
+    }
+    this.#failures = result.state === 'failed' ? this.#failures + 1 : 0;
+    // Each failed attempt may reload HAProxy twice.
+    const pauseMs =
+      this.#failures === 0 ? refreshMs : Math.min(refreshMs, firstRetryMs * 2 ** (this.#failures - 1));
+    this.#last = { inputs: await inputs(), until: performance.now() + pauseMs };
+    this.#take(result);
+    return 'idle';
+  }
+
+  #take(result: UpdateResult): void {
+    const { nodeName, logger, onChange } = this.#options;
+    if (result.state === 'current') {
+      if (result.changes.length > 0) logger.info(`updated the files of ${result.changes.join(' and ')}`);
+      [this.pool, this.faults] = [result.pool, []];
+    } else {
+      const text = `the worker could not update its host's proxies, which keep their old files: ${result.why}`;
+      const fix = 'correct that cause, or as root on that host run: pgkeeper proxy-config --install';
+      logger.warn(`${text}; ${fix}`);
+      this.faults = [{ node: nodeName, topic: updateTopic, text, fix, isOfHost: true }];
+    }
+    onChange();
+  }
+
+  /** The text of root's options. Null unless the cluster and that file both want this worker to manage the proxies. */
+  async #savedOptions(): Promise<string | null> {
+    const { worker, settings } = this.#options;
+    const { hostSetup, dataDirectory } = settings();
+    if (!hostSetup.includes('pool') || dataDirectory === null || worker.isDrill()) return null;
+    const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+    const dropIn = await read(haproxyService.dropIn);
+    const folder = installedProxyFolder(() => dropIn);
+    const text = await read(join(folder, savedFileName));
+    const manager = managerIn(text);
+    if (manager === null) return null;
+    const [named, own] = await Promise.all(
+      [manager, dataDirectory].map((path) => realpath(path).catch(() => path)),
+    );
+    return named === own ? text : null;
+  }
+
+  async #readInputs(withSession: WithSession): Promise<string | undefined> {
+    const { situation, sessionOnMaster, masterConninfo } = this.#options;
+    const read = async (client: pg.Client): Promise<string | undefined> =>
+      (await queryRows<{ inputs: string }>(client, inputsSql, [inputSettings]))[0]?.inputs;
+    if (situation().isMaster) return withSession(read);
+    const master = masterConninfo();
+    return master === null
+      ? undefined
+      : sessionOnMaster.use((session) => session.run(master, connectMs, read));
+  }
+
+  async #update(): Promise<UpdateResult> {
+    const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'update-proxies'], {
+      timeoutMs,
+      readsAll: true,
+      cwd: process.cwd(),
+      environment: sourcesEnvironment(this.#options.sources),
+    });
+    const line = /^\{"state":.*$/m.exec(result.output)?.[0];
+    if (result.ok && line !== undefined) return JSON.parse(line);
+    return { state: 'failed', why: describeFailure('update-proxies', result, timeoutMs) };
+  }
+}
+
+/** Shows an edited or removed file. */
+async function fileStamps(): Promise<string> {
+  const stampOf = (path: string): Promise<string> =>
+    stat(path).then(
+      ({ ino, ctimeMs }) => `${ino}:${ctimeMs}`,
+      () => 'missing',
+    );
+  return (await Promise.all(Object.values(workerFiles).map(stampOf))).join();
+}

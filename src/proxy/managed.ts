@@ -1,0 +1,58 @@
+/**
+ * The places and the formats of managed proxies: an HAProxy and a PgBouncer whose files the local worker keeps current.
+ * Root owns the options, and the worker owns the files that follow from the cluster.
+ */
+import { join } from 'node:path';
+import { managedProxyFolder } from '../process/systemd/proxy-units.js';
+
+/** The server's user writes these files. Root never parses them, and writes them only with that user's rights. */
+export const workerFolder = join(managedProxyFolder, 'worker');
+/** Only the server's user and HAProxy's group may enter it. */
+export const controlFolder = join(managedProxyFolder, 'control');
+export const controlSocket = join(controlFolder, 'haproxy.sock');
+
+export const workerFiles = {
+  haproxy: join(workerFolder, 'haproxy.cfg'),
+  poolSettings: join(workerFolder, 'pool-settings.ini'),
+  poolRules: join(workerFolder, 'pool-rules.conf'),
+  nodes: join(workerFolder, 'nodes.json'),
+} as const;
+
+/** The pool reaches the write port at this loopback address, where HAProxy limits the number of its sessions. */
+export const poolEntryHost = '127.0.64.32';
+
+/** `settings` are those of a running PgBouncer, or of its file. */
+export const isManagedPool = (settings: ReadonlyMap<string, string>): boolean =>
+  settings.get('auth_hba_file') === workerFiles.poolRules;
+
+/** The file in which the folder of `proxy-config` remembers the operator's options. */
+export const savedFileName = 'proxy-config.json';
+
+/** The data directory of the worker that manages the proxies. Null if they are manual, or if the file is damaged. */
+export function managerIn(savedText: string): string | null {
+  try {
+    return JSON.parse(savedText).installation.managedBy ?? null;
+  } catch {
+    return null;
+  }
+}
+
+/** What the pool's files allow. The worker lowers the settings of the running pool while several databases are busy. */
+export interface PoolLimits {
+  /** Its console, without the password. */
+  readonly console: string;
+  /** The sessions of all databases together. */
+  readonly sessions: number;
+  /** PgBouncer's max_db_connections, default_pool_size and server_lifetime. */
+  readonly perDatabase: number;
+  readonly perRole: number;
+  readonly lifetimeSeconds: number;
+}
+
+/** The output of `update-proxies`. `postponed`: it would not be safe now, as during a switchover. */
+export type UpdateResult =
+  | { readonly state: 'current'; readonly changes: readonly string[]; readonly pool: PoolLimits | null }
+  | { readonly state: 'postponed' | 'failed'; readonly why: string };
+
+/** The topic of the finding for a failed update. */
+export const updateTopic = 'proxy update';

@@ -1,0 +1,91 @@
+/** Makes the files of managed proxies that follow from the cluster. `--install` and the worker get the same text. Pure. */
+
+import { createHash } from 'node:crypto';
+import { proxyMark } from '../../../process/systemd/proxy-units.js';
+import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
+import { poolEntryHost, workerFiles } from '../../../proxy/managed.js';
+import { waitLines } from '../../../proxy/pgbouncer-ini.js';
+import { poolAccessOf } from '../../../proxy/pool-access.js';
+import { sessionsPerPool, sessionsPerRole } from '../../../proxy/pool-share.js';
+import type { Inspection } from '../inspect.js';
+import type { ProxyRequest } from '../options.js';
+
+export const includeLine = `%include ${workerFiles.poolSettings}\n`;
+
+export interface ManagedFiles {
+  /** By path. */
+  readonly texts: ReadonlyMap<string, string>;
+  /** A running HAProxy shows this once it has loaded the file. */
+  readonly description: string;
+  /** The sessions that the pool may have on the master. */
+  readonly poolSessions: number;
+}
+
+export interface PoolFacts {
+  /** The pools that share max_connections. */
+  readonly pools: number;
+  /** The pool has a file with the servers' certificates. */
+  readonly verifiesServers: boolean;
+}
+
+const heading = (reader: string): readonly string[] => [
+  `${proxyMark}. ${reader}`,
+  'The worker keeps that file current, and undoes edits. Give your own options to pgkeeper proxy-config --install.',
+];
+
+export function managedFiles(request: ProxyRequest, found: Inspection, pool: PoolFacts): ManagedFiles {
+  const { bind, writePort, poolPort, lines = [] } = request;
+  const { nodes, failoverMs, dnsNames } = found;
+  const poolSessions = sessionsPerPool(found.capacity, pool.pools);
+  // Further connections wait in the kernel's queue.
+  const poolEntry = `write: bind ${poolEntryHost}:${writePort} maxconn ${poolSessions} backlog 1024`;
+  const cfgWith = (more: readonly string[]): string =>
+    haproxyCfg({
+      ...request,
+      bind: bind ?? '',
+      heading: heading(`HAProxy reads ${workerFiles.haproxy}.`),
+      nodes,
+      failoverMs,
+      dnsNames,
+      isUnprivileged: true,
+      lines: [...(poolPort === null ? [] : [poolEntry]), ...lines, ...more],
+    });
+  const description = `pgkeeper ${createHash('sha256').update(cfgWith([])).digest('hex').slice(0, 16)}`;
+  const texts = new Map([
+    [workerFiles.nodes, `${JSON.stringify(nodes, null, 2)}\n`],
+    [workerFiles.haproxy, cfgWith([`global: description ${description}`])],
+    ...(poolPort === null ? [] : poolFiles(found, pool, poolSessions)),
+  ]);
+  return { texts, description, poolSessions };
+}
+
+function poolFiles(
+  { facts, failoverMs }: Inspection,
+  { verifiesServers }: PoolFacts,
+  sessions: number,
+): readonly (readonly [string, string])[] {
+  const { authType, tlsMode, rules } = poolAccessOf(facts);
+  const perDatabase = Math.ceil(sessions / 2);
+  const comment = (sign: string, path: string): string =>
+    heading(`PgBouncer reads ${path}.`)
+      .map((line) => `${sign} ${line}\n`)
+      .join('');
+  const settings = `auth_type = ${authType}
+auth_hba_file = ${workerFiles.poolRules}
+client_tls_sslmode = ${tlsMode}
+server_tls_sslmode = ${verifiesServers ? 'verify-ca' : tlsMode}
+${waitLines(failoverMs)}
+; All databases share ${sessions} sessions. While several are busy, the worker lowers these values in the running pool.
+max_db_connections = ${perDatabase}
+default_pool_size = ${sessionsPerRole(perDatabase)}
+`;
+  return [
+    [workerFiles.poolRules, comment('#', workerFiles.poolRules) + rules.map((line) => `${line}\n`).join('')],
+    [workerFiles.poolSettings, comment(';', workerFiles.poolSettings) + settings],
+  ];
+}
+
+/** pgbouncer.ini as PgBouncer reads it. */
+export function withIncluded(ini: string, files: ManagedFiles | null): string {
+  return ini.replace(includeLine, () => files?.texts.get(workerFiles.poolSettings) ?? includeLine);
+}
