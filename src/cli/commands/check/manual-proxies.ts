@@ -9,7 +9,7 @@ import type { Settings } from '../../../settings/settings.js';
 
 export function manualProxyAdvice(
   node: string,
-  { hostSetup }: Pick<Settings, 'hostSetup'>,
+  { hostSetup = [] }: Partial<Pick<Settings, 'hostSetup'>>,
 ): readonly Finding[] {
   if (!hostSetup.includes('pool')) return [];
   const saved = readFileOrEmpty(join(installedProxyFolder(), savedFileName));
