@@ -18,7 +18,7 @@ import { fileURLToPath } from 'node:url';
 import { writesTable } from '../../../src/testbed/writer.js';
 import { environment } from '../command-line.js';
 
-const sourceOf = (name: string): string =>
+export const sourceOf = (name: string): string =>
   fileURLToPath(new URL(`../../../../test/support/applications/${name}`, import.meta.url));
 const python = ['python3-13', sourceOf('python_app.py')] as const;
 const node = [process.execPath, sourceOf('node-app.mjs')] as const;
@@ -51,6 +51,8 @@ export interface Workload {
   /** Default: 3. */
   readonly writers?: number;
   readonly table?: string;
+  /** A command that takes the program as its arguments, and replaces itself with that program. */
+  readonly launcher?: readonly string[];
 }
 
 export class Application {
@@ -67,14 +69,15 @@ export class Application {
     driver: Driver,
     uri: string,
     variables: Readonly<Record<string, string>>,
-    { writers = 3, table = writesTable }: Workload = {},
+    { writers = 3, table = writesTable, launcher = [] }: Workload = {},
   ) {
     this.driver = driver;
     this.#byWriter = Array.from({ length: writers }, () => []);
     const base = nextId;
     nextId += writers * idsPerWriter;
     const firstIds = this.#byWriter.map((_, writer) => String(base + writer * idsPerWriter));
-    const [program, ...args] = [...commands[driver], driver, uri, table, String(pauseMs), ...firstIds];
+    const command = [...commands[driver], driver, uri, table, String(pauseMs), ...firstIds];
+    const [program = '', ...args] = [...launcher, ...command];
     const child = spawn(program, args, { env: environment(variables) });
     this.#child = child;
     createInterface(child.stdout).on('line', (line) => {
@@ -102,6 +105,11 @@ export class Application {
       .split('\n')
       .filter((line) => line.includes(`pid=${this.#child.pid},`))
       .flatMap((line) => line.match(/(\d+\.){3}\d+/g)?.[1] ?? []);
+  }
+
+  /** The first transaction of the first writer, once it has ended. */
+  get firstTransaction(): Transaction | undefined {
+    return this.#byWriter[0]?.[0];
   }
 
   get acknowledged(): readonly Transaction[] {

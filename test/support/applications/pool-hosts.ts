@@ -3,8 +3,10 @@
  * applications run outside, with the URI of `pgkeeper uri --pools` and the code of docs/drivers.md.
  */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { areLookupsPaused } from '../../../src/postgres/upkeep/pool-closure.js';
 import { poolRole } from '../../../src/postgres/upkeep/pool-login.js';
 import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import { makeTestFolder, type TestCluster, type TestNode } from '../../../src/testbed/cluster.js';
@@ -121,7 +123,7 @@ export class PoolHosts {
   }
 
   /** Runs a command on the console of that host's PgBouncer. */
-  async onConsole(name: string, command: string): Promise<readonly Record<string, unknown>[]> {
+  async onConsole<Row = Record<string, unknown>>(name: string, command: string): Promise<readonly Row[]> {
     const proxy = this.proxy(name);
     const password = passwordInUserlist(readFileSync(join(proxy.folder, 'userlist.txt'), 'utf8')) ?? '';
     const client = await proxy.connect(poolRole, { password, database: 'pgbouncer' });
@@ -142,6 +144,37 @@ export class PoolHosts {
     const others = [...this.#proxies].flatMap(([other, proxy]) => (other === name ? [] : [proxy]));
     for (const proxy of others) await proxy.stop('pgbouncer-13');
     return work().finally(() => Promise.all(others.map((proxy) => proxy.startPool())));
+  }
+
+  /** Runs `work` while that host's HAProxy is dead, and pgkeeper has therefore closed the pool to new clients. */
+  async withClosedPool<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const isClosed = async () => areLookupsPaused(await this.onConsole(name, 'SHOW DATABASES'));
+    await this.proxy(name).stop('haproxy-13');
+    try {
+      await until('the pool is closed', isClosed, 60_000, 250);
+      return await work();
+    } finally {
+      await this.proxy(name).startHaproxy('haproxy-13');
+      await until('the pool is open', async () => !(await isClosed()), 60_000, 250);
+    }
+  }
+
+  /**
+   * Runs `work` while that host is lost, and nothing tells the applications so, as behind a router. Without the fixed
+   * ARP entry, the kernel would soon answer them with EHOSTUNREACH.
+   */
+  async withSilentHost<T>(name: string, work: () => Promise<T>): Promise<T> {
+    const ip = (...args: readonly string[]) => execFileSync('ip', args, { encoding: 'utf8' });
+    const { host } = this.hosts.placeOf(name);
+    const [{ dev: bridge }] = JSON.parse(ip('-json', 'route', 'get', host));
+    ip('neigh', 'replace', host, 'dev', bridge, 'lladdr', '02:00:00:00:00:fe', 'nud', 'permanent');
+    this.lose(name);
+    try {
+      return await work();
+    } finally {
+      ip('neigh', 'del', host, 'dev', bridge);
+      await this.bringBack(name);
+    }
   }
 
   /** Returns the time at which the host went silent. Its programs go on, and so its server is fenced as usual. */
