@@ -1,6 +1,7 @@
 /** The commands that put pgkeeper on a host and take it off again, with their options. */
 import type { Command } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
+import { addRepositoryOptions } from './repository-flags.js';
 import { addRun, addRunPool, forwardedOption } from './run-command.js';
 import { collectOption } from './standby-commands.js';
 import { addTargetOptions, targetKeys } from './target-flags.js';
@@ -27,8 +28,8 @@ function addNodeOptions(command: Command, defaultHost: string): Command {
     for (const option of command.options) option.makeOptionMandatory(false);
   });
   return command
-    .requiredOption('-D, --data-directory <dir>', directoryHelp)
-    .requiredOption('--name <name>', 'name of this node')
+    .option('-D, --data-directory <dir>', `${directoryHelp} (default: the host's only server)`)
+    .option('--name <name>', 'name of this node (default: the short host name)')
     .option(
       '-h, --host <address>',
       `address at which the other nodes reach this one (default: ${defaultHost})`,
@@ -57,7 +58,7 @@ function isFromPatroni(options: object): boolean {
   return ['fromPatroni', 'acceptLosses', 'witness'].some((name) => name in options);
 }
 
-const restoreFlags = ['fromBackup', 'force', 'acceptDataLoss', ...targetKeys];
+const restoreFlags = ['fromBackup', 'force', 'acceptDataLoss', 'reuseRepository', ...targetKeys];
 
 function addInit(program: Command, finish: Finish): void {
   const command = program
@@ -80,7 +81,12 @@ function addInit(program: Command, finish: Finish): void {
     .option('-U, --username <user>', 'superuser of a running server (default: the owner of the directory)')
     .option('-d, --dbname <database>', 'database for the registry', 'postgres')
     .option('--from-backup <command>', 'shell command that restores a backup into the empty directory %d');
+  addRepositoryOptions(command, 'backups: ');
   addTargetOptions(command)
+    .option(
+      '--reuse-repository',
+      "continue the backup's repository, because the old cluster is gone for good",
+    )
     .option('--force', 'let the backup replace a stopped or unused server; its data is moved aside')
     .option('--accept-data-loss', 'keep a restore that has missed WAL of a damaged archive')
     .action(async (options) => {
@@ -116,6 +122,12 @@ function addJoin(program: Command, finish: Finish): void {
     )
     .option('--witness <conninfo>', 'with --from-patroni, add this server as the third voter of two nodes')
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
+    .option('--node-only', 'skip the pool and the backups that pg_keeper.host_setup asks for')
+    .option(
+      '--secrets-file <file>',
+      'for backups in S3, a file with the lines repo1-s3-key=, repo1-s3-key-secret= and repo1-cipher-pass= (default: ask)',
+    )
+    .option('--s3-ca-file <file>', 'for backups in S3, the certificate of a private CA, or a self-signed one')
     .addOption(forwardedOption())
     .action(async (options) => {
       if (isFromPatroni(options)) {
