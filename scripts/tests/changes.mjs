@@ -50,6 +50,7 @@ export const testsOfFolders = {
   ),
   'src/upgrade/': parallel('major-upgrade'),
   'src/setup/backup/': parallel('backup-setup', 'backup-s3', 'backup-own-files'),
+  'src/setup/host-setup/': parallel('host-setup', 'host-setup-s3'),
   'src/setup/restore/': parallel('from-backup'),
   'src/setup/restore-copy/': parallel('restore-copy'),
   'src/setup/set-address/': parallel('new-addresses'),

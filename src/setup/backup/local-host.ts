@@ -75,10 +75,11 @@ export function placeOf(
   repository: string,
 ): Place {
   const local = directory === null ? '' : localConninfo(directory);
-  const [host = '', port = defaultPort] = [keywordOf(local, 'host'), keywordOf(local, 'port')];
+  return { repository, dataDirectory, ...placeAt(keywordOf(local, 'host'), keywordOf(local, 'port')) };
+}
+
+export function placeAt(host = '', port = defaultPort): Pick<Place, 'port' | 'socketFolder'> {
   return {
-    repository,
-    dataDirectory,
     port: port === defaultPort ? null : port,
     socketFolder: host.startsWith('/') && !usualSocketFolder.test(host) ? host : null,
   };
@@ -95,14 +96,19 @@ export function refuseOtherNodesFile(config: ConfigFile, { dataDirectory }: Plac
     ]);
 }
 
+/** The login of the node's worker at its own server. Use it only with the owner's rights. */
+export function workerLoginOf({ dataDirectory, owner }: LocalHost): string {
+  const login = workerLogin(dataDirectory);
+  return withKeywords(login, {
+    user: keywordOf(login, 'user') ?? owner.name,
+    dbname: keywordOf(login, 'dbname') ?? 'postgres',
+  });
+}
+
 /** A session as the node's worker has it. `work` has the owner's rights, so it must start no program. */
 export function asWorker<T>(host: LocalHost, work: (session: Session) => Promise<T>): Promise<T> {
-  const login = workerLogin(host.dataDirectory);
-  const defaults = {
-    user: keywordOf(login, 'user') ?? host.owner.name,
-    dbname: keywordOf(login, 'dbname') ?? 'postgres',
-  };
-  return actingAs(host.owner, () => withSession(withKeywords(login, defaults), work));
+  const login = workerLoginOf(host);
+  return actingAs(host.owner, () => withSession(login, work));
 }
 
 /** For a backup, pgBackRest logs in at the socket, as the role that is named like its user. */

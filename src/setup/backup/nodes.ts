@@ -74,6 +74,15 @@ export async function surveyNodes(
   return { nodes, silent };
 }
 
+/** `client` is a session on that node. */
+export function askNode(
+  client: pg.Client,
+  node: Registered,
+  ownAdditions: readonly string[],
+): Promise<NodeFacts> {
+  return ask(client, node, null, ownAdditions);
+}
+
 async function ask(
   client: pg.Client,
   node: Registered,
@@ -96,7 +105,7 @@ async function ask(
 
 /** Each node's server must find `content` at `path`, with the rights and the mounts that its archiver has. */
 export async function refuseOtherFolders(
-  nodes: readonly NodeFacts[],
+  nodes: readonly Pick<NodeFacts, 'name' | 'conninfo'>[],
   path: string,
   content: string,
 ): Promise<void> {

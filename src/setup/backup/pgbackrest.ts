@@ -112,6 +112,12 @@ export class PgBackRest {
     return { ...state, isUsed: state.isUsed || (await this.#hasOtherWal()) };
   }
 
+  /** A backup that is still running does not count. */
+  async hasBackup(): Promise<boolean> {
+    const [ours] = parseJson<readonly Stanza[]>(await this.#run('info', ['--output=json']));
+    return (ours?.backup.length ?? 0) > 0;
+  }
+
   /** `info` without a stanza would ignore the options in [main], and fail at a stanza with another passphrase. */
   async #hasOtherWal(): Promise<boolean> {
     for (const name of await this.list('', 'archive'))

@@ -85,11 +85,18 @@ export function archives({ settings }: Pick<ConfiguredNode, 'settings'>): boolea
   return !isOff(settings['archive_mode']) && usesHostConfig(settings['archive_command']);
 }
 
+/** The name of the setting with which the user archives in another way. */
+export function otherArchiverOf({
+  archive_command: command,
+  archive_library: library,
+}: SettingValues): string | null {
+  return library ? 'archive_library' : command && !usesHostConfig(command) ? 'archive_command' : null;
+}
+
 /** A command may hold a secret, so the message does not repeat it. */
 export function refuseOtherArchiver(nodes: readonly ConfiguredNode[]): void {
   for (const { name, settings } of nodes) {
-    const { archive_command: command, archive_library: library } = settings;
-    const own = library ? 'archive_library' : command && !usesHostConfig(command) ? 'archive_command' : null;
+    const own = otherArchiverOf(settings);
     if (own !== null)
       throw refused(`${name} has an ${own} of your own, which is kept; nothing was changed`, [
         `To give that archive up, run pgkeeper set ${own}='', and then this command again.`,

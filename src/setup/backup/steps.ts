@@ -12,7 +12,7 @@ import type { ClusterChanges } from './cluster-changes.js';
 import { optionsOf, passphraseOption, stanza } from './config-text.js';
 import { RepositoryFolder } from './folder.js';
 import { refuseOtherFolders } from './nodes.js';
-import type { ClusterPlan, PreparedSetup } from './preparation.js';
+import type { ClusterPlan, HostPlan } from './preparation.js';
 
 /** An element of `changes` in the JSON. */
 export type Change =
@@ -29,7 +29,7 @@ export interface SetupStep extends Step {
 type Undo = () => unknown;
 
 /** Runs `work`. If it fails, `undos` run in reverse order. */
-async function orRollBack(undos: readonly Undo[], what: string, work: Undo): Promise<void> {
+export async function orRollBack(undos: readonly Undo[], what: string, work: Undo): Promise<void> {
   try {
     await work();
   } catch (error) {
@@ -44,7 +44,7 @@ async function orRollBack(undos: readonly Undo[], what: string, work: Undo): Pro
   }
 }
 
-export function hostSteps(ready: PreparedSetup): readonly SetupStep[] {
+export function hostSteps(ready: HostPlan): readonly SetupStep[] {
   const { host, repository, store, config, file, sharing, tool } = ready;
   const folder = store instanceof RepositoryFolder ? store : null;
   const undos: Undo[] = [];
@@ -113,7 +113,7 @@ export function hostSteps(ready: PreparedSetup): readonly SetupStep[] {
 }
 
 /** The server's user must read the file, and nobody else if it has secrets. Returns the function that undoes it. */
-function writeConfig({ config, host }: PreparedSetup, path: string, text: string): Undo {
+function writeConfig({ config, host }: HostPlan, path: string, text: string): Undo {
   const withRights = <T>(work: () => T): T => (config.isChosen ? withRightsOf(host.owner, work) : work());
   const before = path === config.path ? config.text : null;
   return withRights(() => {
@@ -128,16 +128,8 @@ function writeConfig({ config, host }: PreparedSetup, path: string, text: string
   });
 }
 
-export function clusterSteps(
-  { tool, store, recorded, file, state }: PreparedSetup,
-  { archiving, backups, toRestart }: ClusterPlan,
-  cluster: ClusterChanges,
-  onSegment: (name: string) => void,
-): readonly SetupStep[] {
+export function stanzaSteps({ tool, store, recorded, file, state }: HostPlan): readonly SetupStep[] {
   const steps: SetupStep[] = [];
-  // A failing archive would fill the master's disk. A failed restart is not undone: the next run continues it.
-  const undos: Undo[] = [];
-  const archiveStep = (work: Undo) => (): Promise<void> => orRollBack(undos, 'the archive settings', work);
   if (state.systemIdentifier === null || state.isStanzaPartial === true)
     steps.push({
       text: `create the stanza ${stanza}`,
@@ -150,6 +142,19 @@ export function clusterSteps(
       changes: [{ kind: 'file', path: store.retentionPath }],
       run: () => store.recordRetention(file.retention),
     });
+  return steps;
+}
+
+export function clusterSteps(
+  ready: HostPlan,
+  { archiving, backups, toRestart }: ClusterPlan,
+  cluster: ClusterChanges,
+  onSegment: (name: string) => void,
+): readonly SetupStep[] {
+  const steps = [...stanzaSteps(ready)];
+  // A failing archive would fill the master's disk. A failed restart is not undone: the next run continues it.
+  const undos: Undo[] = [];
+  const archiveStep = (work: Undo) => (): Promise<void> => orRollBack(undos, 'the archive settings', work);
   if (Object.keys(archiving).length > 0)
     steps.push(
       settingStep(
@@ -175,7 +180,7 @@ export function clusterSteps(
   steps.push({
     text: 'verify that a WAL segment reaches the repository',
     changes: [],
-    run: archiveStep(async () => onSegment(await cluster.verifyArchive(tool))),
+    run: archiveStep(async () => onSegment(await cluster.verifyArchive(ready.tool))),
   });
   if (Object.keys(backups).length > 0) steps.push(settingStep(backups, () => cluster.set(backups)));
   return steps;

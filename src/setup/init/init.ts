@@ -5,6 +5,7 @@ import pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { hideSecretsSql } from '../../postgres/client/hide-secrets.js';
 import { scramVerifier } from '../../postgres/client/new-password.js';
 import { grantsFor } from '../../postgres/registry/grants.js';
@@ -20,6 +21,13 @@ import { storePassword, workerRole } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { makeSocketFolder, removeSettings, writeSettings } from '../host/server-settings.js';
 import { migrationAs, withSuperuser } from '../host/superuser.js';
+import {
+  type FirstHostOptions,
+  type FirstHostRequest,
+  planFirstHost,
+  readFirstHostRequest,
+} from '../host-setup/first-host.js';
+import { type HostSetupPlan, type HostSteps, hostSetupJson, noHostSetup } from '../host-setup/host-plan.js';
 import { guardArchive } from '../node/archive-guard.js';
 import { directoryAt, isRunning, refuseRestartWithoutConsent } from '../node/local-server.js';
 import {
@@ -36,29 +44,55 @@ import { type InitOptions, type PreparedInit, prepareInit } from './preparation.
 import { report } from './report.js';
 import { startProblems } from './validate.js';
 
-export async function runInit(options: InitOptions): Promise<ExitCode> {
-  const ready = await prepareInit(options);
+export async function runInit(options: InitOptions & FirstHostOptions): Promise<ExitCode> {
+  const request = await readFirstHostRequest(options);
+  const ready = await prepareInit(request === null ? options : withHostSettings(options, request));
   const { server, directory, restartFor } = ready;
-  const steps = initSteps(ready, options);
+  const address = parseTarget(ready.conninfo).calledHost;
+  const host = request === null ? noHostSetup : await planFirstHost(request, { ...ready, address }, options);
+  const untilReady = (): Promise<void> =>
+    untilWorkerIsReady(server, options.name, (work) =>
+      withSuperuser(directoryAt(server.dataDirectory), ready.login, work),
+    );
+  // The pool's step needs the worker.
+  const last = host.last.map((step) => ({ ...step, run: () => untilReady().then(step.run) }));
+  const steps = initSteps(ready, options, { ...host, last });
   const what = directory === null ? 'a new server' : 'the server';
   const asks = restartFor.length > 0 && options.restart !== true;
   showPlan(
     `Plan for ${options.name}, ${what} in ${server.dataDirectory}:`,
     asks || options.dryRun ? steps : [],
-    [...ready.notes, ...ready.gateAdvice],
+    [...ready.notes, ...ready.gateAdvice, ...host.notes],
   );
   if (options.dryRun !== true) {
     if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
     await runSteps(steps);
-    await untilWorkerIsReady(server, options.name, (work) =>
-      withSuperuser(directoryAt(server.dataDirectory), ready.login, work),
-    );
+    await untilReady();
   }
   const commands = joinCommands(ready, options);
-  if (options.json === true) printJson(initJson(ready, options, steps, commands));
+  if (options.json === true)
+    printJson({ ...initJson(ready, options, steps, commands), ...hostSetupJson(host) });
   if (options.dryRun === true) printStderr(dryRunEnd);
-  else report(ready, options, commands);
+  else {
+    report(ready, options, commands);
+    reportBackups(host, options);
+  }
   return exitCodes.done;
+}
+
+/** archive_mode needs a restart, so all else that waits for one shares it. The consent is still asked for. */
+function withHostSettings(options: InitOptions, { added, needsRestart }: FirstHostRequest): InitOptions {
+  const set = [...Object.entries(added).map((pair) => pair.join('=')), ...(options.set ?? [])];
+  return { ...options, set, ...(needsRestart ? { restart: true } : {}) };
+}
+
+function reportBackups({ repository }: HostSetupPlan, { s3CaFile }: FirstHostOptions): void {
+  if (repository === null) return;
+  if (repository.startsWith('s3:'))
+    printStderr(
+      `Each join asks for the keys of S3 and the passphrase, or takes them from --secrets-file.${s3CaFile === undefined ? '' : ' Give it --s3-ca-file too.'}`,
+    );
+  printStderr(`The backups go to ${repository}. The worker takes the first one by itself.`);
 }
 
 export function initJson(
@@ -79,11 +113,21 @@ export function initJson(
   };
 }
 
-export function initSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
-  return [...serverSteps(ready, options), ...registrySteps(ready, options)];
+export function initSteps(
+  ready: PreparedInit,
+  options: InitOptions,
+  host: HostSteps = noHostSetup,
+): readonly Step[] {
+  return [
+    ...host.first,
+    ...serverSteps(ready, options, host),
+    ...host.beforeRegistration,
+    ...registrySteps(ready, options),
+    ...host.last,
+  ];
 }
 
-function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[] {
+function serverSteps(ready: PreparedInit, options: InitOptions, { beforeStart }: HostSteps): readonly Step[] {
   const { server, directory, settings, networks, passfile, password, restartFor, login } = ready;
   const { dataDirectory, binDirectory } = server;
   const rules = (hbaFile: string): void =>
@@ -148,6 +192,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions): readonly Step[]
   });
   return [
     ...steps,
+    ...beforeStart,
     ...installSteps(server),
     configurationStep(server, {
       owner: login.owner,

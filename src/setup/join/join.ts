@@ -23,6 +23,7 @@ import { makeDataDirectory } from '../host/new-server.js';
 import { nodeRequestOf } from '../host/options.js';
 import { storePassword } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { type HostSteps, hostSetupJson } from '../host-setup/host-plan.js';
 import { isRunning, refuseRestartWithoutConsent, stopServer } from '../node/local-server.js';
 import {
   configurationStep,
@@ -37,8 +38,10 @@ import { copyStandby } from '../standby/standby-copy.js';
 import { readReplayProgress, streamOn, untilStreaming } from '../standby/streaming.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';
+import { askedParts, type HostJoinOptions, type JoinHostPlan, onlyNode, planJoinHost } from './host-setup.js';
 import { forgetJoining, isUnusedCopy, markJoining } from './joining-mark.js';
 import { findMissingSetup, missingLines, usableCloneCommand } from './missing-setup.js';
+import { findProblems, showOverview } from './overview.js';
 import { canNeverStream, tagLocalDataError } from './own-data.js';
 import { type PreparedJoin, prepareJoin } from './preparation.js';
 import { replicaSteps } from './replica.js';
@@ -50,41 +53,64 @@ export interface Outcome {
   /** quorum = strict. */
   isStrict: boolean;
   hasListener: boolean;
+  /** No third node has ever been registered. */
+  isSecondNode: boolean;
   synchronous: string;
   /** Keeps the WAL on the master from the start of the copy until the standby streams. */
   keptWal: KeptWal | null;
 }
 
-export async function runJoin(options: JoinOptions): Promise<ExitCode> {
-  const ready = await prepareJoin(options);
+export async function runJoin(options: HostJoinOptions): Promise<ExitCode> {
+  const prepared = await prepareJoin(options);
+  const host = await planJoinHost(prepared, options);
+  const ready = { ...prepared, taken: { ...prepared.taken, ...host.taken } };
   const { dataDirectory } = ready.server;
-  const { steps, outcome } = planJoin(ready, options);
+  const { steps, outcome } = planJoin(ready, options, host);
   const role = isMaster(ready, options) ? 'the master' : 'the standby';
   const what = ready.copies ? `a copy of ${ready.source.master.name}` : role;
+  const restartFor = restartReasons(ready, host);
   const asks =
-    (ready.replacesUnused && options.force !== true) || (ready.needsRestart && options.restart !== true);
-  showPlan(
-    `Plan for ${options.name}, ${what} in ${dataDirectory}:`,
-    asks || options.dryRun ? steps : [],
-    ready.notes,
-  );
-  if (options.dryRun !== true) {
-    if (ready.replacesUnused && options.force !== true && !(await askYesNo('Replace that server?')))
-      throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
-        'Add --force to replace it.',
-      ]);
-    if (ready.needsRestart) await refuseRestartWithoutConsent(options, 'listen_addresses');
-    await runSteps(steps).finally(() => outcome.keptWal?.end());
+    (ready.replacesUnused && options.force !== true) || (restartFor.length > 0 && options.restart !== true);
+  showPlan(`Plan for ${options.name}, ${what} in ${dataDirectory}:`, asks || options.dryRun ? steps : [], [
+    ...ready.notes,
+    ...host.notes,
+  ]);
+  if (options.dryRun === true) {
+    if (options.json === true)
+      printJson({
+        ...joinJson(ready, options, steps, outcome),
+        ...hostSetupJson(host),
+        missing: [],
+        problems: null,
+      });
+    printStderr(dryRunEnd);
+    return exitCodes.done;
   }
-  const missing = options.dryRun === true ? [] : await findMissingSetup(ready);
-  if (options.json === true) printJson({ ...joinJson(ready, options, steps, outcome), missing });
-  if (options.dryRun === true) printStderr(dryRunEnd);
-  else {
-    reportJoin(ready, options, outcome);
-    if (!isMaster(ready, options)) adviseNext(ready, options, outcome);
-    for (const line of missingLines(missing)) printStderr(line);
-  }
+  if (ready.replacesUnused && options.force !== true && !(await askYesNo('Replace that server?')))
+    throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
+      'Add --force to replace it.',
+    ]);
+  if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
+  await runSteps(steps).finally(() => outcome.keptWal?.end());
+  const missing = await findMissingSetup(ready, host.parts);
+  const problems = host.parts.length === 0 ? null : findProblems(ready);
+  if (options.json === true)
+    printJson({ ...joinJson(ready, options, steps, outcome), ...hostSetupJson(host), missing, problems });
+  reportJoin(ready, options, outcome);
+  if (host.parts.length > 0 && options.json !== true) showOverview(ready, problems);
+  if (!isMaster(ready, options)) adviseNext(ready, options, outcome, host);
+  for (const line of missingLines(missing)) printStderr(line);
+  if (
+    options.nodeOnly === true &&
+    askedParts(ready).length > 0 &&
+    missing.some(({ kind }) => kind !== 'extension')
+  )
+    printStderr('Or run this join again without --node-only, which needs no new copy.');
   return exitCodes.done;
+}
+
+function restartReasons({ needsRestart }: PreparedJoin, { restartFor }: JoinHostPlan): readonly string[] {
+  return [...(needsRestart ? ['listen_addresses'] : []), ...restartFor];
 }
 
 /** The command was repeated on a node that has become master. The steps then only put back what is gone, such as a unit. */
@@ -96,19 +122,23 @@ function isMaster({ source }: PreparedJoin, { name }: JoinOptions): boolean {
 export function planJoin(
   ready: PreparedJoin,
   options: JoinOptions,
+  host: JoinHostPlan = onlyNode,
 ): { readonly steps: readonly Step[]; readonly outcome: Outcome } {
   const outcome: Outcome = {
     voting: false,
     voters: 0,
     isStrict: false,
     hasListener: false,
+    isSecondNode: false,
     synchronous: '',
     keptWal: null,
   };
   const steps = [
-    ...serverSteps(ready, options, outcome),
-    ...registrySteps(ready, options, outcome),
+    ...host.first,
+    ...serverSteps(ready, options, outcome, host),
+    ...registrySteps(ready, options, outcome, host),
     ...formerSlotSteps(ready, options),
+    ...host.last,
   ];
   return { steps, outcome };
 }
@@ -131,7 +161,12 @@ export function joinJson(
   };
 }
 
-function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
+function serverSteps(
+  ready: PreparedJoin,
+  options: JoinOptions,
+  outcome: Outcome,
+  host: JoinHostPlan,
+): readonly Step[] {
   const { source, server, owner, passfile, copies, origin, settings } = ready;
   const { dataDirectory } = server;
   const { password } = source;
@@ -148,11 +183,12 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
       isPreparatory: true,
     });
   const configuration = `the master's ${copies ? '' : 'pg_keeper.* '}settings, pg_hba.conf and pg_ident.conf`;
-  const method = !copies || usableCloneCommand(ready, options) === '' ? '' : ' with clone_command';
+  const command = copies ? usableCloneCommand(ready, options, host) : '';
+  const method = command === '' ? '' : ' with clone_command';
   if (copies)
     steps.push({
       text: `copy ${source.master.name} (${formatBytes(origin.bytes) ?? 'size unknown'})${method}, and take over ${configuration}`,
-      run: () => copy(ready, options, outcome),
+      run: () => copy(ready, options, outcome, command),
     });
   else if (!isMaster(ready, options))
     steps.push({
@@ -171,12 +207,17 @@ function serverSteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome
       owner,
       settings,
       runs: !copies && isRunning(dataDirectory),
-      restartFor: ready.needsRestart ? ['listen_addresses'] : [],
+      restartFor: restartReasons(ready, host),
     }),
   ];
 }
 
-async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): Promise<void> {
+async function copy(
+  ready: PreparedJoin,
+  options: JoinOptions,
+  outcome: Outcome,
+  command: string,
+): Promise<void> {
   const { origin, target, server, owner } = ready;
   const { dataDirectory } = target;
   makeDataDirectory(owner, dataDirectory);
@@ -195,7 +236,7 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
     ...plan,
     name,
     binDirectory: server.binDirectory,
-    command: usableCloneCommand(ready, options),
+    command,
     isCommandGiven: options.cloneCommand !== undefined,
     keepOld,
     configure: (folder: string) => {
@@ -208,7 +249,12 @@ async function copy(ready: PreparedJoin, options: JoinOptions, outcome: Outcome)
   releaseDataDirectory(dataDirectory);
 }
 
-function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outcome): readonly Step[] {
+function registrySteps(
+  ready: PreparedJoin,
+  options: JoinOptions,
+  outcome: Outcome,
+  { beforeRegistration }: HostSteps,
+): readonly Step[] {
   const { source, server, conninfo } = ready;
   const { name } = options;
   if (ready.replica !== null) return replicaSteps(ready, options, ready.replica);
@@ -219,6 +265,7 @@ function registrySteps(ready: PreparedJoin, options: JoinOptions, outcome: Outco
     ...(isMaster(ready, options)
       ? []
       : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name).catch(withCause) }]),
+    ...beforeRegistration,
     ...workerSteps(server),
     {
       text: `register ${name} at ${host}:${port}`,
@@ -253,12 +300,14 @@ const membersSql = `select jsonb_array_length(voters) as voters,
   coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto, current_setting('synchronous_standby_names') as names,
   current_setting('pg_keeper.quorum', true) as quorum,
   current_setting('pg_keeper.http_listen', true) as listen,
+  (select max(seqno) = 2 from pgkeeper.node_info) as second,
   to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
 
 interface Members {
   readonly voters: number;
   readonly quorum: string | null;
   readonly listen: string | null;
+  readonly second: boolean;
   readonly auto: string;
   readonly names: string;
   readonly members: readonly string[];
@@ -283,10 +332,11 @@ async function untilItCounts(
     !parseSetting(settingsTable.autoSync, auto) ||
     (members.includes(name) && names !== holdNames && names.includes(name));
   const polling = { everyMs: 100, timeoutMs: outcome.voting ? syncTimeoutMs : 0 };
-  const { voters, names, quorum, listen } = await readUntil(polling, read, isSettled);
+  const { voters, names, quorum, listen, second } = await readUntil(polling, read, isSettled);
   outcome.hasListener = parseSetting(settingsTable.httpListen, listen) !== null;
   outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
   outcome.voters = voters;
+  outcome.isSecondNode = second;
   outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
   // Containers join one after the other, and their number is not final.
   if (!isSupervised()) await warnOfMissingPermit(session);
@@ -329,12 +379,19 @@ export function reportJoin(
 function adviseNext(
   { replica }: PreparedJoin,
   { name }: JoinOptions,
-  { voting, voters, isStrict, hasListener }: Outcome,
+  { voting, voters, isStrict, hasListener, isSecondNode }: Outcome,
+  { parts }: JoinHostPlan,
 ): void {
   if (isSupervised()) return;
   // HAProxy needs the listener, so a cluster without one has no files of proxy-config.
-  if (hasListener && replica === null) printStderr(staleProxyAdvice(name));
-  if (voters === 2) printStderr(twoNodesText(isStrict));
+  if (hasListener && replica === null && !parts.includes('pool')) printStderr(staleProxyAdvice(name));
+  if (voters === 2 && isSecondNode && parts.length > 0)
+    printStderr('Next: join the third host. A safe failover needs three voters.');
+  else if (voters === 2) printStderr(twoNodesText(isStrict));
+  else if (voting && parts.length > 0)
+    printStderr(
+      `Next: pgkeeper uri ${parts.includes('pool') ? '--pools' : '--driver NAME'} for your clients.`,
+    );
   else if (voting)
     printStderr(
       'Next: pgkeeper check, and pgkeeper uri --driver NAME or pgkeeper proxy-config for your clients.',

@@ -8,6 +8,7 @@ import { parseTarget } from '../../postgres/client/connect.js';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
 import { findDataDirectory } from '../../process/data-directory.js';
+import type { HostPart } from '../../settings/host-setup.js';
 import { consolesSetting, parseConsoles } from '../../settings/pgbouncer.js';
 import { printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
@@ -18,6 +19,7 @@ import { formatConfig, originOf, parseConfig } from '../backup/config-text.js';
 import { isUsersConfig } from '../backup/decision.js';
 import { placeOf } from '../backup/local-host.js';
 import { archives, cloneCommand, setupLine } from '../backup/settings.js';
+import type { FurtherBackups } from '../host-setup/further-backups.js';
 import { cloneCommandOf } from '../standby/clone-command.js';
 import type { PreparedJoin } from './preparation.js';
 import { lastValues } from './settings.js';
@@ -37,17 +39,26 @@ function hasOwnSetup(ready: PreparedJoin): boolean {
   return isUsersConfig(readHostConfig(ready.configFile, ready.owner));
 }
 
-/** The clone_command of `backup setup` needs that command's file. Without it, the master is copied. */
-export function usableCloneCommand(ready: PreparedJoin, options: JoinOptions): string {
+/** The clone_command of `backup setup` needs that command's file, and a backup. Without them, the master is copied. */
+export function usableCloneCommand(ready: PreparedJoin, options: JoinOptions, host: FurtherBackups): string {
   const command = cloneCommandOf(options, ready.target, ready.origin);
-  if (options.cloneCommand !== undefined || command !== cloneCommand || hasOwnSetup(ready)) return command;
+  if (options.cloneCommand !== undefined || command !== cloneCommand) return command;
+  if (host.repository !== null) return host.hasBackup ? command : '';
+  if (hasOwnSetup(ready)) return command;
   return originOf(readHostConfig(ready.configFile, ready.owner).text) === 'unused' ? '' : command;
 }
 
-/** For a node that has joined. A failure here is no failure of the join. */
-export async function findMissingSetup(ready: PreparedJoin): Promise<readonly Missing[]> {
+/** For a node that has joined, and has got the parts `done`. A failure here is no failure of the join. */
+export async function findMissingSetup(
+  ready: PreparedJoin,
+  done: readonly HostPart[],
+): Promise<readonly Missing[]> {
   if (isSupervised()) return [];
-  const searches = { extensions: missingExtensions, 'a pool': missingPool, pgBackRest: missingBackups };
+  const searches = {
+    extensions: missingExtensions,
+    ...(done.includes('pool') ? {} : { 'a pool': missingPool }),
+    ...(done.includes('backups') ? {} : { pgBackRest: missingBackups }),
+  };
   const found: Missing[] = [];
   for (const [what, search] of Object.entries(searches))
     try {

@@ -17,6 +17,7 @@ import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/e
 import { printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
 import { shellWord } from '../../text/shell-word.js';
+import { s3Flags } from '../backup/s3-options.js';
 import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
 import { ownerFor, succeedsAs } from '../host/owner.js';
 import { runSteps, type Step } from '../host/plan.js';
@@ -40,6 +41,14 @@ export type MoveOptions<T extends SetupOptions> = Omit<T, 'dataDirectory' | 'nam
 };
 
 /** These would restart or replace the server. */
+const hostSetupFlags: readonly { readonly key: string; readonly flag: string }[] = [
+  { key: 'pooler', flag: '--pooler' },
+  { key: 'repository', flag: '--repository' },
+  { key: 'reuseRepository', flag: '--reuse-repository' },
+  { key: 'secretsFile', flag: '--secrets-file' },
+  ...s3Flags,
+];
+
 const otherFlags = [
   'restart',
   'force',
@@ -64,6 +73,11 @@ export async function inspectForMove(options: MoveOptions<SetupOptions>): Promis
     ?.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
   if (other !== undefined)
     throw wrongUsage(`--${other} cannot be used with --from-patroni, which keeps the server running`);
+  const later = hostSetupFlags.find(({ key }) => key in options)?.flag;
+  if (later !== undefined)
+    throw wrongUsage(`${later} cannot be used with --from-patroni, which sets up only the node`, [
+      'When all members have moved, run on each host: pgkeeper proxy-config --pooler --install, and pgkeeper backup setup.',
+    ]);
   const inspection = await inspectPatroni(options.fromPatroni, options.dataDirectory);
   if (options.name !== undefined && options.name !== inspection.name)
     throw wrongUsage(`--name ${options.name}: commits know this member as ${inspection.name}`, [

@@ -1,0 +1,134 @@
+/** `init --repository`: checks the repository, and plans the steps of `backup setup` around the server's start. */
+import { readIdentity } from '../../process/control-file.js';
+import { reloadBySignal } from '../../process/reload.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { type HostConfig, readHostConfig, wholeText } from '../backup/config-file.js';
+import { leadsTo, originOf, parseConfig } from '../backup/config-text.js';
+import { isUsersConfig, planFile } from '../backup/decision.js';
+import { RepositoryFolder } from '../backup/folder.js';
+import { type LocalHost, refuseMissingLogin } from '../backup/local-host.js';
+import { hostNotes, openRepository, refuseUnwritableFile } from '../backup/open-repository.js';
+import type { RepositoryState } from '../backup/pgbackrest.js';
+import type { HostPlan } from '../backup/preparation.js';
+import { RemoteRepository } from '../backup/remote-repository.js';
+import { chooseRepository, confirmPassphrase, type GivenRepository } from '../backup/repository-choice.js';
+import { archives } from '../backup/settings.js';
+import { hostSteps, orRollBack, stanzaSteps } from '../backup/steps.js';
+import { verifyArchive } from '../backup/verify-archive.js';
+import type { SettingValues } from '../host/options.js';
+import type { Step } from '../host/plan.js';
+import { settingsInBlock, writeSettings } from '../host/server-settings.js';
+import { type Login, withSuperuser } from '../host/superuser.js';
+import { directoryAt, isRunning, type LocalServer, restartServer } from '../node/local-server.js';
+import { type HostSetupPlan, noHostSetup } from './host-plan.js';
+import { plannedPlace } from './planned-place.js';
+
+export interface FirstNode {
+  readonly name: string;
+  readonly host: LocalHost;
+  readonly server: LocalServer;
+  readonly login: Login;
+  /** The values in the server's files so far. */
+  readonly files: SettingValues;
+  /** The values that `init` writes. */
+  readonly settings: SettingValues;
+  /** The names of those that this run adds for the pool and the backups. */
+  readonly added: readonly string[];
+}
+
+export async function planFirstBackups(node: FirstNode, given: GivenRepository): Promise<HostSetupPlan> {
+  const { host, name } = node;
+  const { dataDirectory, directory, owner } = host;
+  const config = readHostConfig(host.serverConfig, owner);
+  const chosen = await chooseRepository(given, config);
+  const { repository, storage } = chosen;
+  const isArchiving = archives({ settings: node.files });
+  if (isArchiving) refuseMove(config, repository);
+  const place = plannedPlace(host, node.settings, repository);
+  const systemIdentifier = directory === null ? null : readIdentity(dataDirectory).systemIdentifier;
+  const opened = await openRepository({ host, config, place, given, storage, systemIdentifier });
+  const { state, recorded, store } = opened;
+  const isOwn = isArchiving && leadsTo(wholeText(config), repository, place.dataDirectory);
+  refuseUsed(repository, state, systemIdentifier, isOwn);
+  const file = planFile({ place, storage, config, state, recorded, nodes: [] });
+  refuseUnwritableFile(config, file, owner);
+  if (directory !== null && isRunning(dataDirectory) && !isUsersConfig(config))
+    await refuseMissingLogin(host, directory);
+  if (chosen.isTyped && state.systemIdentifier === null) await confirmPassphrase(chosen);
+
+  const plan: HostPlan = { ...opened, host, repository, config, file, sharing: [] };
+  // The stanza must exist before the server archives, and needs the server's pg_control.
+  const stanza = [...(store instanceof RepositoryFolder ? [] : [markStep(plan, name)]), ...stanzaSteps(plan)];
+  return {
+    ...noHostSetup,
+    repository,
+    notes: hostNotes(store, config, place, file),
+    first: [...hostSteps(plan), ...(directory === null ? [] : stanza)],
+    beforeStart: directory === null ? stanza : [],
+    beforeRegistration: [verifyStep(node, plan)],
+  };
+}
+
+function refuseMove(config: HostConfig, repository: string): void {
+  const text = wholeText(config);
+  const present = originOf(text) === 'unused' ? repository : parseConfig(text).repository;
+  if (present !== repository)
+    throw refused(`this server archives into ${present}; nothing was changed`, [
+      'Give that repository. To move to another one, see "Change the repository" in docs/backups.md.',
+    ]);
+}
+
+function refuseUsed(
+  repository: string,
+  state: RepositoryState,
+  systemIdentifier: string | null,
+  isOwn: boolean,
+): void {
+  const isForeign = state.systemIdentifier !== null && state.systemIdentifier !== systemIdentifier;
+  if (!isForeign && (isOwn || !state.isUsed)) return;
+  throw refused(`${repository} is in use by another cluster, or was; nothing was changed`, [
+    'Give an empty repository, such as a new directory in that one.',
+    'To restore its backups, use init --from-backup: docs/disaster-recovery.md',
+    ...(isForeign
+      ? []
+      : [
+          'If this very server has written them, leave out --repository, and then run pgkeeper backup setup --reuse-repository.',
+        ]),
+  ]);
+}
+
+function markStep({ repository, tool, host }: HostPlan, name: string): Step {
+  return {
+    text: `prove that this host can write to ${repository}`,
+    run: async () => {
+      const { systemIdentifier } = readIdentity(host.dataDirectory);
+      await (await RemoteRepository.open(repository, tool, systemIdentifier)).mark(name);
+    },
+  };
+}
+
+/** It comes before the worker starts, which would take a backup at once, and report a failing archive. */
+function verifyStep(node: FirstNode, { tool }: HostPlan): Step {
+  const { server, login, added } = node;
+  const verify = (): Promise<string> =>
+    verifyArchive(
+      (work) => withSuperuser(directoryAt(server.dataDirectory), login, work),
+      tool,
+      server.timeoutMs,
+    );
+  return {
+    text: 'verify that a WAL segment reaches the repository',
+    run: () =>
+      orRollBack(added.length === 0 ? [] : [() => removeAdded(node)], 'the archive settings', verify),
+  };
+}
+
+/** A failing archive would fill the disk. */
+async function removeAdded({ host, server, added }: FirstNode): Promise<void> {
+  const kept = Object.entries(settingsInBlock(host.serverConfig) ?? {}).filter(
+    ([name]) => !added.includes(name),
+  );
+  writeSettings(host.serverConfig, server.dataDirectory, Object.fromEntries(kept));
+  if (added.includes('archive_mode')) await restartServer(server);
+  else await reloadBySignal(server.dataDirectory);
+}
