@@ -1,7 +1,7 @@
 // `npm run hosts [-- PATTERN]`: installs the .deb or .rpm on Debian hosts with systemd as PID 1, and runs test/hosts.
 // The hosts are systemd-nspawn containers in network namespaces, so this needs root.
 // test/hosts/applications and test/hosts/libraries run on loopback, and need neither those hosts nor root.
-// test/hosts/applications-lost-host makes network namespaces of its own, and is skipped without root.
+// test/hosts/applications-lost-host and -one-name make network namespaces of their own, and are skipped without root.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { baseImage, debian12, debian13 } from './hosts/base-image.mjs';
 import { buildOnDebian13 } from './hosts/debian-13-builder.mjs';
 import { redHatTools, withRedHatServer } from './hosts/red-hat.mjs';
 import { version } from './package/project.mjs';
-import { anyServer, build, compile, condaServer, installDependencies, root } from './setup.mjs';
+import { build, compile, condaServer, installDependencies, root } from './setup.mjs';
 import { jobsIn, withEnvironment } from './tests/jobs.mjs';
 import { Programs } from './tests/programs.mjs';
 import { minute, round } from './tests/rounds.mjs';
@@ -32,7 +32,9 @@ const withApplications = jobs.filter(({ name }) => name.startsWith('hosts/applic
 const withLibraries = jobs.filter(({ name }) => name.startsWith('hosts/libraries'));
 const onHosts = jobs.filter((job) => ![...withApplications, ...withLibraries].includes(job));
 const onDebian13 = onHosts.filter(({ name }) =>
-  /^hosts\/(guide|lifecycle|last-release|idle-cost|pools|removed-units)$/.test(name),
+  /^hosts\/(guide|growth|growth-last-release|whole-restore|lifecycle|last-release|idle-cost|pools|removed-units)$/.test(
+    name,
+  ),
 );
 const onDebian12 = onHosts.filter((job) => !onDebian13.includes(job));
 if (onHosts.length > 0 && process.getuid() !== 0) wrongUsage('only root can boot the hosts', usage);
@@ -104,9 +106,11 @@ function runOnDebian13() {
   const released = join(packages, '0.8.0.deb');
   const others = () => ({
     '0.8.0': existsSync(released) ? released : build('0.8.0', { commit: 'e4fb6a32', isBundled: true }),
-    bundled: build('bundled', { isBundled: true }),
+    ...(onDebian13.some(({ name }) => name === 'hosts/last-release') && {
+      bundled: build('bundled', { isBundled: true }),
+    }),
   });
-  const isUpgrade = ({ name }) => name === 'hosts/last-release';
+  const isUpgrade = ({ name }) => name.endsWith('last-release');
   return runOnHosts('Debian 13 with PostgreSQL 17', onDebian13, {
     PGKEEPER_HOSTS_IMAGE: baseImage(folder, debian13),
     PGKEEPER_HOSTS_MAJOR: String(debian13.major),
@@ -145,8 +149,8 @@ function runOnDebian12() {
 }
 
 async function runApplications() {
-  await Programs.prepare(['applications']);
-  const environment = { PGKEEPER_TEST_BIN: process.env.PGKEEPER_TEST_BIN ?? (await anyServer()) ?? '' };
+  const programs = await Programs.prepare(['applications']);
+  const { environment = {} } = (await programs.mainServer(process.env.PGKEEPER_TEST_BIN)) ?? {};
   await round('applications with real drivers', withEnvironment(withApplications, environment), {
     concurrency: 1,
     timeoutMs: 10 * minute,

@@ -1,35 +1,19 @@
 /** Runs every example of docs/guide.md, in its order. Only the subnet and the webhook are replaced. */
 import assert from 'node:assert/strict';
-import { createServer } from 'node:http';
-import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import { until } from '../../src/testbed/until.js';
 import { prepareEmptyHost } from '../support/empty-hosts.js';
+import { adapt, passwordIn, poolLogin, startPager, typeOn } from '../support/guide-hosts.js';
 import { manualBlock, manualBlocks } from '../support/manual.js';
 import { debian, PackagedCluster } from '../support/packaged-cluster.js';
-import { network, type SystemdHost } from '../support/systemd-hosts.js';
+import type { SystemdHost } from '../support/systemd-hosts.js';
 
 const cluster = new PackagedCluster();
 const blocks = manualBlocks('guide.md');
 const alerts: string[] = [];
-const pager = createServer(async (request, response) => {
-  alerts.push(await text(request));
-  response.end();
-}).unref();
 after(() => cluster.end());
-
-const poolLogin = {
-  port: 6432,
-  user: 'app',
-  password: 'APP_PASSWORD',
-  database: 'shop',
-  ssl: { rejectUnauthorized: false },
-};
-
-const adapt = (block: string) =>
-  block.replaceAll('10.0.0.', `${network}.`).replaceAll('ALERT_URL', `http://${network}.254:8080/`);
 
 async function hostsOf(block: string) {
   const place = /^# on (.*)/.exec(block)?.[1] ?? assert.fail(block);
@@ -148,14 +132,26 @@ async function whileClientWrites(work: () => Promise<unknown>) {
   assert.equal(rows.length, ids.length);
 }
 
-cluster.step('install and check', async () => {
+/** Takes the next example, and types it on a terminal. */
+async function type(words: string, password = '') {
+  const block = next(words);
+  const [host] = await hostsOf(block);
+  return typeOn(host as SystemdHost, adapt(block), password);
+}
+
+cluster.step('install', async (note) => {
   await cluster.bootEmpty([debian, debian, debian]);
+  startPager(alerts);
   await cluster.onAll(prepareEmptyHost);
-  await follow('apt install', 'init', '--name n2', '--name n3', 'rm ');
-  await cluster.admitWriter();
-  const output = await follow('check');
+  await follow('apt install');
+  const first = await type('init');
+  const output = [first, await type('join', passwordIn(first)), await type('join', passwordIn(first))].join(
+    '\n',
+  );
+  note(output);
+  assert.doesNotMatch(output, /warning/i);
   assert.match(output, /master n1 {3}epoch 1 {3}sync on {3}votes held 3 of 3, 2 needed/);
-  assert.match(output, /\b0 problems/);
+  await cluster.admitWriter();
   for (const host of cluster.hosts) {
     assert.match(await host.run('pgkeeper check'), /\b0 problems/);
     assert.deepEqual(await cluster.query(host, 'show data_checksums'), [{ data_checksums: 'on' }]);
@@ -163,25 +159,22 @@ cluster.step('install and check', async () => {
 });
 
 cluster.step('connect through the pool', async () => {
-  await follow('hba');
-  assert.equal((await follow('proxy-config')).match(/which a switchover pauses/g)?.length, 3);
-  assert.match(await follow('PGPASSWORD'), /SELECT 1/);
+  assert.match(await follow('CREATE ROLE', 'PGPASSWORD'), /SELECT 1/);
+  await untilEveryPoolWrites();
 });
 
-cluster.step('back up', () =>
-  assertNoErrorOnPools(async () => {
-    await follow('backup setup');
-    assert.match(await follow('backup now'), /backup on n\d is done/);
-    const isTested = async () =>
-      /restore test .* passed/.test(await cluster.named('n2').run('pgkeeper backup list'));
-    await until('a standby has tested the backup', isTested, 300_000, 5000);
-  }),
-);
+cluster.step('the first backup is taken and tested', async () => {
+  const isTested = async () =>
+    /restore test .* passed/.test(await cluster.named('n2').run('pgkeeper backup list'));
+  await until('a standby has tested the backup', isTested, 300_000, 5000);
+});
 
-cluster.step('every node sends a test page', async () => {
-  pager.listen(8080, `${network}.254`);
+cluster.step('every node sends a test page, and nothing else has paged', async () => {
   await follow('test-page', 'cron.d');
-  assert.equal(alerts.splice(0).filter((one) => one.startsWith('test-page: ')).length, 3);
+  assert.deepEqual(
+    alerts.splice(0).map((one) => one.split(':')[0]),
+    ['test-page', 'test-page', 'test-page'],
+  );
 });
 
 cluster.step('a crash pages with its outcome, and with its end', async () => {
@@ -221,8 +214,7 @@ cluster.step("the master's host is lost, and replaced", async () => {
     await untilAlert(/^failed-over: n\d has taken over from n3 /);
     await untilAlert(/n3 cannot be reached/);
     await createEmpty(n3);
-    await cluster.named('n1').run('rm -f ~/.ssh/known_hosts');
-    assert.match(await follow('scp', 'backup setup'), /which a switchover pauses/);
+    assert.doesNotMatch(await type('join', passwordIn(await type('password show'))), /^warning/m);
     await cluster.admitThisMachine(n3);
     await untilAlert(/whole again/);
   });
@@ -292,7 +284,7 @@ cluster.step('two hosts are lost', async (note) => {
   const comeBack = next('join --from 10.0.0.3');
   for (const host of [n1, n2]) {
     await host.powerOn();
-    await run(comeBack.replaceAll('n1', host.name));
+    await run(comeBack.replace('n1', host.name));
   }
   await cluster.untilWhole();
   note(await n3.run('pgkeeper check'));

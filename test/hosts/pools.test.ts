@@ -1,27 +1,17 @@
 /** The pools and the pager of docs/guide.md, when HAProxy fails on one host and when the master's host reboots. */
 import assert from 'node:assert/strict';
-import { createServer } from 'node:http';
-import { text } from 'node:stream/consumers';
 import { after } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findingDelayMs } from '../../src/daemon/jobs/findings/finding-watch.js';
 import { until } from '../../src/testbed/until.js';
-import { manualBlock } from '../support/manual.js';
+import { prepareEmptyHost } from '../support/empty-hosts.js';
+import { example, installByGuide, startPager } from '../support/guide-hosts.js';
 import { debian, PackagedCluster } from '../support/packaged-cluster.js';
-import { network, type SystemdHost } from '../support/systemd-hosts.js';
+import type { SystemdHost } from '../support/systemd-hosts.js';
 
 const cluster = new PackagedCluster();
 const alerts: string[] = [];
-const pager = createServer(async (request, response) => {
-  alerts.push(await text(request));
-  response.end();
-}).unref();
 after(() => cluster.end());
-
-const example = (words: string) =>
-  manualBlock('guide.md', words)
-    .replaceAll('10.0.0.', `${network}.`)
-    .replaceAll('ALERT_URL', `http://${network}.254:8080/`);
 
 /** A new client with the guide's URI, which tries n1 first. Returns the address of the pool that has taken the client. */
 function connectByUri() {
@@ -40,12 +30,12 @@ const untilJournal = (host: SystemdHost, since: number, words: string) =>
   );
 
 cluster.step('install', async () => {
-  await cluster.install('new', [debian, debian, debian]);
-  await cluster.onAll((host) => host.run('apt-get -y install haproxy pgbouncer curl'));
+  await cluster.bootEmpty([debian, debian, debian]);
+  startPager(alerts);
+  await cluster.onAll(prepareEmptyHost);
+  await installByGuide(cluster.hosts);
+  await cluster.admitWriter();
   const n1 = cluster.named('n1');
-  await n1.run(`set -e; cd\n${example('CREATE ROLE app')}`);
-  for (const host of cluster.hosts) await host.run('pgkeeper proxy-config --pooler --install');
-  pager.listen(8080, `${network}.254`);
   await n1.run(`set -e\n${example('test-page')}`);
   assert.equal(alerts.splice(0).filter((one) => one.startsWith('test-page: ')).length, 3);
   assert.equal(await connectByUri(), n1.host);
@@ -63,7 +53,8 @@ cluster.step("a reboot of the master's host alerts nobody", async () => {
 cluster.step('HAProxy cannot start on the first host of the URI', async (note) => {
   const n1 = cluster.named('n1');
   const since = Date.now();
-  await n1.run('cp /etc/haproxy/haproxy.cfg /root/; echo typo >> /etc/haproxy/haproxy.cfg');
+  const override = '/etc/systemd/system/haproxy.service.d/override.conf';
+  await n1.run(`printf '[Service]\\nExecStartPre=/bin/false\\n' > ${override}; systemctl daemon-reload`);
   await n1.attempt('systemctl restart haproxy');
   await untilJournal(n1, since, 'closed the pool');
   assert.notEqual(await connectByUri(), n1.host);
@@ -77,6 +68,6 @@ cluster.step('HAProxy cannot start on the first host of the URI', async (note) =
   );
   await untilJournal(n1, killedAt + 1000, 'closed the pool');
 
-  await n1.run('cp /root/haproxy.cfg /etc/haproxy/ && pgkeeper proxy-config --pooler --install');
+  await n1.run(`rm ${override}; systemctl daemon-reload; pgkeeper proxy-config --install`);
   assert.equal(await connectByUri(), n1.host);
 });

@@ -4,7 +4,10 @@ import { readFileSync } from 'node:fs';
 
 /** The indented blocks of a page, in their order. */
 export function manualBlocks(page: string): string[] {
-  const source = readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
+  return blocksOf(readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8'));
+}
+
+export function blocksOf(source: string): string[] {
   return (source.match(/^ {4}.*(\n+ {4}.*)*/gm) ?? []).map((block) => block.replace(/^ {4}/gm, ''));
 }
 

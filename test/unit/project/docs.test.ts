@@ -170,7 +170,7 @@ test('the README leads to every page, and pages name only files that are shipped
   assert.match(text('docs/manual-install.md'), /pgkeeper\/pgkeeper\.service/);
 });
 
-test('the guide needs at most 30 commands before its first failover', () => {
+test('the guide needs at most 10 commands before its first failover', () => {
   const blocks = manualBlocks('guide.md');
   const setUp = blocks.slice(
     0,
@@ -184,5 +184,5 @@ test('the guide needs at most 30 commands before its first failover', () => {
       .split(/\n|;|&&/);
     return commands.length * (place === '# on each host' ? 3 : 1);
   });
-  assert.ok(setUp.length > 10 && counts.reduce((a, b) => a + b) <= 30, String(counts));
+  assert.ok(setUp.length > 5 && counts.reduce((a, b) => a + b) <= 10, String(counts));
 });

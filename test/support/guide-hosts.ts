@@ -1,0 +1,57 @@
+/** Types the examples of docs/guide.md on hosts with systemd. Only the subnet and the webhook are replaced. */
+import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { shellWord } from '../../src/text/shell-word.js';
+import { manualBlock } from './manual.js';
+import { network, type SystemdHost } from './systemd-hosts.js';
+
+export const adapt = (block: string) =>
+  block.replaceAll('10.0.0.', `${network}.`).replaceAll('ALERT_URL', `http://${network}.254:8080/`);
+
+export const example = (words: string) => adapt(manualBlock('guide.md', words));
+
+export const poolLogin = {
+  port: 6432,
+  user: 'app',
+  password: 'APP_PASSWORD',
+  database: 'shop',
+  ssl: { rejectUnauthorized: false },
+};
+
+/** The webhook. Call it once the hosts have booted. Returns the alerts, which keep arriving. */
+export function startPager(alerts: string[] = []): string[] {
+  createServer(async (request, response) => {
+    alerts.push(await text(request));
+    response.end();
+  })
+    .listen(8080, `${network}.254`)
+    .unref();
+  return alerts;
+}
+
+/** Runs a script on a terminal, and pastes the password if the script asks for one. It must succeed. */
+export async function typeOn(host: SystemdHost, script: string, password = ''): Promise<string> {
+  const output = await host.run(`cd; log=$(mktemp)
+    isOver() { [ -e $log.status ]; }
+    { until isOver || grep -q 'Password for' $log; do sleep 0.1; done
+      isOver || echo ${shellWord(password)}
+      until isOver; do sleep 0.1; done
+    } | { NO_COLOR=1 script -qefc ${shellWord(`set -e; stty cols 200\n${script}`)} /dev/null > $log; echo $? > $log.status; }
+    cat $log; exit $(cat $log.status)`);
+  return output.replaceAll('\r', '');
+}
+
+export const passwordIn = (output: string): string =>
+  /^\s*(?:.*: +)?([\w-]{24,})$/m.exec(output)?.[1] ?? assert.fail(`no password in:\n${output}`);
+
+/** The section "Install", and the application's role and table. Returns what pgkeeper has printed. */
+export async function installByGuide(hosts: readonly SystemdHost[]): Promise<string> {
+  const [first, ...others] = hosts as [SystemdHost, ...SystemdHost[]];
+  await Promise.all(hosts.map((host) => host.run(`set -e; cd\n${example('apt install')}`)));
+  let output = await typeOn(first, example('pgkeeper init --restart'));
+  const password = passwordIn(output);
+  for (const host of others) output += await typeOn(host, example('pgkeeper join'), password);
+  for (const words of ['CREATE ROLE', 'PGPASSWORD']) await first.run(`set -e; cd\n${example(words)}`);
+  return output;
+}
