@@ -4,6 +4,7 @@ import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import {
   haproxyService,
   installedProxyFolder,
+  managedProxyFolder,
   poolService,
   proxyMark,
 } from '../../process/systemd/proxy-units.js';
@@ -44,6 +45,10 @@ function proxyLeftovers(read: Read): readonly string[] {
   if (read(`${folder}/proxy-config.json`) !== '')
     texts.push(
       `${shellWord(folder)} has the options and secrets of proxy-config. Remove its files after those services`,
+    );
+  if (read(haproxyService.dropIn).includes(managedProxyFolder))
+    texts.push(
+      `${managedProxyFolder} has the files that the worker has kept current. Remove it after those services`,
     );
   if (isOwn(poolService.configFile)) {
     const setting = (name: string): string | undefined =>
