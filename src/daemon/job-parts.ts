@@ -264,9 +264,10 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     poolClosing: new PoolClosing({ ...common, managedPool: () => parts.proxyUpdates.pool }),
     proxyUpdates: new ProxyUpdates({
       ...common,
-      onChange: () => {
-        scheduler.wake('former-sessions', 0);
-        onChange();
+      onChange,
+      onReload: () => {
+        parts.poolBalancer.renewSessions();
+        for (const job of ['former-sessions', 'pool-limits'] as const) scheduler.wake(job, 0);
       },
     }),
     poolBalancer: new PoolBalancer({ ...common, limits: () => parts.proxyUpdates.pool }),

@@ -40,14 +40,24 @@ export type PoolRow = { readonly database: string; readonly user: string } & Rea
   Record<string, unknown>
 >;
 
-const demandColumns = ['cl_waiting', 'sv_active', 'sv_idle', 'sv_used', 'sv_tested'];
+const sessionColumns = ['sv_active', 'sv_idle', 'sv_used', 'sv_tested'];
 
 /** By database. `ownRole` is the pool's own, whose short tests do not count. */
-export function demandsOf(rows: readonly PoolRow[], ownRole: string): ReadonlyMap<string, number> {
-  const demands = new Map<string, number>();
+function sumsOf(
+  rows: readonly PoolRow[],
+  ownRole: string,
+  columns: readonly string[],
+): ReadonlyMap<string, number> {
+  const sums = new Map<string, number>();
   for (const row of rows.filter(({ user, database }) => user !== ownRole && database !== 'pgbouncer')) {
-    const demand = demandColumns.reduce((sum, column) => sum + Number(row[column] ?? 0), 0);
-    if (demand > 0) demands.set(row.database, (demands.get(row.database) ?? 0) + demand);
+    const count = columns.reduce((sum, column) => sum + Number(row[column] ?? 0), 0);
+    if (count > 0) sums.set(row.database, (sums.get(row.database) ?? 0) + count);
   }
-  return demands;
+  return sums;
 }
+
+export const sessionsOf = (rows: readonly PoolRow[], ownRole: string): ReadonlyMap<string, number> =>
+  sumsOf(rows, ownRole, sessionColumns);
+
+export const demandsOf = (rows: readonly PoolRow[], ownRole: string): ReadonlyMap<string, number> =>
+  sumsOf(rows, ownRole, [...sessionColumns, 'cl_waiting']);

@@ -4,7 +4,7 @@ import type { Session } from '../../cluster/connection/session.js';
 import { pollPools } from '../../cluster/polls/pool-poll.js';
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
-import { oldTransactions, withConsole } from '../../postgres/upkeep/pool-console.js';
+import { oldTransactions, renewPoolSessions, withConsole } from '../../postgres/upkeep/pool-console.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -16,10 +16,10 @@ export async function renewPools(master: Session, timeoutMs: number, json: boole
     pools.map(async ({ login, text, isStopped }) => {
       if (login === undefined) return isStopped ? printStderr(`note: ${text}`) : void problems.push(text);
       try {
-        await withConsole(login, 'pgkeeper', async (client) => {
-          for (const command of ['RECONNECT', 'WAIT_CLOSE'])
-            await queryWithTimeout(client, command, [], timeoutMs);
-        });
+        await renewPoolSessions(login);
+        await withConsole(login, 'pgkeeper', (client) =>
+          queryWithTimeout(client, 'WAIT_CLOSE', [], timeoutMs),
+        );
         renewed.push(formatHostPort(login));
       } catch (error) {
         const old = await oldTransactions(login, master.conninfo, timeoutMs);

@@ -205,7 +205,11 @@ describe('managed proxies', {
       await queryOnce(withTls);
     });
     await giveRules('hostssl all app');
-    await untilFile(workerFiles.poolSettings, /^client_tls_sslmode = require/m);
+    await until(
+      'the pool refuses that role too',
+      () => !host.read(workerFiles.poolRules)?.includes('le gacy'),
+      minuteMs,
+    );
     await giveRules('host all app');
     await until('a client without TLS is admitted', () => queryOnce({}), minuteMs, 500);
   });
@@ -257,11 +261,11 @@ describe('managed proxies', {
   });
 
   cluster.step(
-    'a new node becomes master, and a session from before the reload ends with the old one',
+    'HAProxy learns of a new node, and a session from before that reload ends with its frozen master',
     async () => {
       const early = await connect(ports.write);
       await underLoad(async () => {
-        await cluster.join('n4', master);
+        await cluster.join('n4', master, '--node-only');
         await untilFile(workerFiles.haproxy, /server n4 /);
         await cluster.untilSettled('n1');
         await until(
@@ -272,7 +276,6 @@ describe('managed proxies', {
         );
       });
       await early.query('select');
-      await cluster.run(master, 'priority', 'n4', '200');
       master.worker.freeze();
       master.server.freeze();
       try {

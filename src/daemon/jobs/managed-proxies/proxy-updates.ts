@@ -5,6 +5,7 @@
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type pg from 'pg';
+import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import type { Logger } from '../../../logging.js';
 import { queryRows } from '../../../postgres/registry/cluster-settings.js';
 import type { FailedCheck } from '../../../postgres/reports/login-report.js';
@@ -57,8 +58,9 @@ export interface ProxyUpdatesOptions {
   readonly sessionOnMaster: SharedSession;
   readonly masterConninfo: () => string | null;
   readonly logger: Pick<Logger, 'info' | 'warn' | 'debug'>;
-  /** The fault or the pool's limits have changed, or a program was reloaded. */
   readonly onChange: () => void;
+  /** HAProxy may have been reloaded. */
+  readonly onReload: () => void;
 }
 
 export class ProxyUpdates {
@@ -85,7 +87,8 @@ export class ProxyUpdates {
     }
     if (saved === null || !situation().isCalm) return 'idle';
     const ofCluster = await this.#readInputs(withSession).catch((error: unknown) => {
-      logger.debug(`the inputs of the proxies cannot be read: ${error}`);
+      // Other findings report a master that does not answer.
+      if (['denied', 'broken'].includes(readFailureOf(error).cause)) throw error;
     });
     if (ofCluster === undefined) return 'idle';
     const inputs = async (): Promise<string> => `${ofCluster} ${saved} ${await fileStamps()}`;
@@ -105,7 +108,7 @@ export class ProxyUpdates {
   }
 
   #take(result: UpdateResult): void {
-    const { nodeName, logger, onChange } = this.#options;
+    const { nodeName, logger, onChange, onReload } = this.#options;
     if (result.state === 'current') {
       if (result.changes.length > 0) logger.info(`updated the files of ${result.changes.join(' and ')}`);
       [this.pool, this.faults] = [result.pool, []];
@@ -115,6 +118,7 @@ export class ProxyUpdates {
       logger.warn(`${text}; ${fix}`);
       this.faults = [{ node: nodeName, topic: updateTopic, text, fix, isOfHost: true }];
     }
+    if (result.state !== 'current' || result.changes.includes('HAProxy')) onReload();
     onChange();
   }
 

@@ -1,8 +1,12 @@
 /** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. It can also pause that pool. */
 
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import { queryWithTimeout } from '../../../postgres/client/connect.js';
-import { examineConsole, pausedAlready, show, withConsole } from '../../../postgres/upkeep/pool-console.js';
+import {
+  examineConsole,
+  pausedAlready,
+  sendBetweenLogins,
+  show,
+} from '../../../postgres/upkeep/pool-console.js';
 import { poolRole, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
 import { isWildcard, socketsOf, type TcpSocket } from '../../../process/tcp-sockets.js';
 import { type ShownSetting, settingsNeedingRestart } from '../../../proxy/pool-reload.js';
@@ -69,8 +73,7 @@ const pauseTimeoutMs = 5000;
 
 /** The pool's clients wait between two transactions during `work`, so they get no error when HAProxy restarts. */
 export async function whilePaused(login: string, work: () => Promise<void>): Promise<void> {
-  const send = (command: string): Promise<unknown> =>
-    withConsole(login, 'pgkeeper', (client) => queryWithTimeout(client, command, [], pauseTimeoutMs));
+  const send = (command: string): Promise<void> => sendBetweenLogins(login, command, pauseTimeoutMs);
   // An interrupted command must not leave the pool paused.
   const ignore = (): void => undefined;
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

@@ -8,13 +8,11 @@ import type { Session } from '../../../cluster/connection/session.js';
 import { workerStateOf } from '../../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { pollUntil } from '../../../poll-until.js';
-import { askConsole } from '../../../postgres/upkeep/pool-closure.js';
 import {
   examineConsole,
   pausedAlready,
-  renewPoolSessions,
+  sendBetweenLogins,
   show,
-  withConsole,
 } from '../../../postgres/upkeep/pool-console.js';
 import { accountOwning } from '../../../process/accounts.js';
 import { switchUser } from '../../../process/change-user.js';
@@ -189,7 +187,6 @@ async function updateWith(plan: Plan): Promise<UpdateResult> {
       (isStale(workerFiles.poolSettings) ||
         isStale(workerFiles.poolRules) ||
         !hasLoaded(shown, pool?.ini ?? '')),
-    hasPool: shown.length > 0,
   };
   if (reloads.haproxy || reloads.pool) {
     // A reloaded HAProxy has forgotten the last master.
@@ -222,8 +219,6 @@ async function updateWith(plan: Plan): Promise<UpdateResult> {
 interface Reloads {
   readonly haproxy: boolean;
   readonly pool: boolean;
-  /** The pool runs, and its console answers. */
-  readonly hasPool: boolean;
 }
 
 /** `description` is that of HAProxy's file. Null takes any. */
@@ -240,10 +235,7 @@ async function reload({ pool }: Plan, reloads: Reloads, description: string | nu
     if (!(await pollUntil({ everyMs: 100, timeoutMs: stepTimeoutMs }, isLoaded)))
       throw new Error('HAProxy has not loaded the new file');
   }
-  if (pool === null || !reloads.hasPool) return;
-  if (reloads.pool) await withConsole(pool.login, 'pgkeeper', (client) => askConsole(client, 'RELOAD'));
-  // The former process of HAProxy no longer checks the servers.
-  if (reloads.haproxy) await renewPoolSessions(pool.login);
+  if (pool !== null && reloads.pool) await sendBetweenLogins(pool.login, 'RELOAD');
 }
 
 async function verify(plan: Plan, reloads: Reloads, hasHaproxy: boolean): Promise<void> {
@@ -259,7 +251,7 @@ function limitsOf({ pool, files }: Plan): PoolLimits | null {
   if (pool === null) return null;
   const settings = iniSettings(pool.ini);
   return {
-    console: pool.console,
+    console: consoleLogin(pool.console, null),
     sessions: files.poolSessions,
     perDatabase: Number(settings.get('max_db_connections')),
     perRole: Number(settings.get('default_pool_size')),
