@@ -13,6 +13,7 @@ import type { FurtherBackups, SecretFlags } from '../host-setup/further-backups.
 import { type FurtherHost, nodeOnly, planFurtherHost } from '../host-setup/further-host.js';
 import { hasArchiver } from '../host-setup/host-plan.js';
 import { isRunning, startNotes } from '../node/local-server.js';
+import { isJoining } from './joining-mark.js';
 import type { PreparedJoin } from './preparation.js';
 import { lastValues, sharedSettings } from './settings.js';
 import { type JoinOptions, withPassword } from './source.js';
@@ -47,7 +48,8 @@ export async function planJoinHost(ready: PreparedJoin, options: HostJoinOptions
   if (parts.length === 0) return onlyNode;
   const node = furtherHostOf(ready, options.name);
   const plan = { ...onlyNode, ...(await planFurtherHost(parts, node, options)) };
-  const isAdopted = !ready.copies && !ready.isRegistered;
+  const isAdopted =
+    !ready.copies && !ready.isRegistered && !isJoining(ready.server.dataDirectory, options.name);
   return isAdopted && parts.includes('backups') ? withArchiving(plan, ready, node) : plan;
 }
 

@@ -53,8 +53,8 @@ export interface Outcome {
   /** quorum = strict. */
   isStrict: boolean;
   hasListener: boolean;
-  /** No third node has ever been registered. */
-  isSecondNode: boolean;
+  /** The cluster is being set up: it has host_setup, and has never had a third node. */
+  awaitsThirdNode: boolean;
   synchronous: string;
   /** Keeps the WAL on the master from the start of the copy until the standby streams. */
   keptWal: KeptWal | null;
@@ -97,7 +97,7 @@ export async function runJoin(options: HostJoinOptions): Promise<ExitCode> {
   if (options.json === true)
     printJson({ ...joinJson(ready, options, steps, outcome), ...hostSetupJson(host), missing, problems });
   reportJoin(ready, options, outcome);
-  if (host.parts.length > 0 && options.json !== true) showOverview(ready, problems);
+  if (host.parts.length > 0 && options.json !== true) showOverview(ready, problems, outcome.awaitsThirdNode);
   if (!isMaster(ready, options)) adviseNext(ready, options, outcome, host);
   for (const line of missingLines(missing)) printStderr(line);
   if (
@@ -129,7 +129,7 @@ export function planJoin(
     voters: 0,
     isStrict: false,
     hasListener: false,
-    isSecondNode: false,
+    awaitsThirdNode: false,
     synchronous: '',
     keptWal: null,
   };
@@ -316,11 +316,11 @@ interface Members {
 /** The master's worker first gives the node a vote, and then makes commits wait for it. */
 async function untilItCounts(
   session: Session,
-  { server }: PreparedJoin,
+  ready: PreparedJoin,
   name: string,
   outcome: Outcome,
 ): Promise<void> {
-  const { client } = session;
+  const [{ client }, { server }] = [session, ready];
   const waited = await waitForVote(client, name, true, server.timeoutMs);
   if (waited === 'timeout')
     throw new CommandFailure(exitCodes.timeout, `${name} is registered, but has no vote yet`, [
@@ -336,10 +336,10 @@ async function untilItCounts(
   outcome.hasListener = parseSetting(settingsTable.httpListen, listen) !== null;
   outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
   outcome.voters = voters;
-  outcome.isSecondNode = second;
+  outcome.awaitsThirdNode = second && voters === 2 && askedParts(ready).length > 0;
   outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
   // Containers join one after the other, and their number is not final.
-  if (!isSupervised()) await warnOfMissingPermit(session);
+  if (!isSupervised() && !outcome.awaitsThirdNode) await warnOfMissingPermit(session);
 }
 
 /** The worker reads the desired synchronous_standby_names every 5 s. */
@@ -379,14 +379,13 @@ export function reportJoin(
 function adviseNext(
   { replica }: PreparedJoin,
   { name }: JoinOptions,
-  { voting, voters, isStrict, hasListener, isSecondNode }: Outcome,
+  { voting, voters, isStrict, hasListener, awaitsThirdNode }: Outcome,
   { parts }: JoinHostPlan,
 ): void {
   if (isSupervised()) return;
   // HAProxy needs the listener, so a cluster without one has no files of proxy-config.
   if (hasListener && replica === null && !parts.includes('pool')) printStderr(staleProxyAdvice(name));
-  if (voters === 2 && isSecondNode && parts.length > 0)
-    printStderr('Next: join the third host. A safe failover needs three voters.');
+  if (awaitsThirdNode) printStderr('Next: join the third host. A safe failover needs three voters.');
   else if (voters === 2) printStderr(twoNodesText(isStrict));
   else if (voting && parts.length > 0)
     printStderr(

@@ -25,8 +25,7 @@ interface Output {
   readonly stderr: string;
 }
 
-/** `stdout` is a descriptor of this process, or 'pipe'. */
-function run({ server, conninfo }: PreparedJoin, args: readonly string[], stdout: number | 'pipe'): Output {
+function run({ server, conninfo }: PreparedJoin, args: readonly string[]): Output {
   const { dataDirectory, timeoutMs } = server;
   const login = withKeywords(localConninfo(directoryAt(dataDirectory)), {
     dbname: parseTarget(conninfo).database,
@@ -35,7 +34,7 @@ function run({ server, conninfo }: PreparedJoin, args: readonly string[], stdout
   const variables = Object.entries(process.env).filter(([name]) => !/^PG(?!KEEPER_)/.test(name));
   const result = spawnSync(runtimePath(), [process.argv[1] ?? '', ...args, '-w', '-d', login], {
     env: { ...Object.fromEntries(variables), PGDATA: dataDirectory },
-    stdio: ['ignore', stdout, 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe'],
     encoding: 'utf8',
     timeout: timeoutMs,
   });
@@ -44,7 +43,7 @@ function run({ server, conninfo }: PreparedJoin, args: readonly string[], stdout
 
 /** Null if `check` gave no result. That is no failure of the join. */
 export function findProblems(ready: PreparedJoin): readonly CheckFinding[] | null {
-  const { stdout, stderr } = run(ready, ['check', '--json'], 'pipe');
+  const { stdout, stderr } = run(ready, ['check', '--json']);
   try {
     const { findings } = JSON.parse(stdout) as { readonly findings: readonly CheckFinding[] };
     return findings.filter(({ level }) => level === 'problem');
@@ -54,11 +53,15 @@ export function findProblems(ready: PreparedJoin): readonly CheckFinding[] | nul
   }
 }
 
-/** Everything goes to stderr, like the rest of what `join` says. */
-export function showOverview(ready: PreparedJoin, problems: readonly CheckFinding[] | null): void {
-  printStderr('');
-  const { stderr } = run(ready, ['status'], process.stderr.fd);
-  if (stderr !== '') printStderr(stderr.trimEnd());
+/** Everything goes to stderr, like the rest of what `join` says. A cluster that is being set up gets no warnings. */
+export function showOverview(
+  ready: PreparedJoin,
+  problems: readonly CheckFinding[] | null,
+  awaitsThirdNode: boolean,
+): void {
+  const { stdout, stderr } = run(ready, ['status']);
+  const lines = stdout.split('\n').filter((line) => !(awaitsThirdNode && line.startsWith('! ')));
+  printStderr(`\n${stderr}${lines.join('\n')}`.trimEnd());
   if (problems === null) return;
   printStderr(problems.length === 0 ? '\npgkeeper check finds no problem.' : '\npgkeeper check finds:');
   for (const { node, text, mend } of problems) {

@@ -1,10 +1,16 @@
 /** `init --repository` and `join` with real pgBackRest: one command for each host. The pool needs systemd, so only its refusals are here. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
+import { runProgram } from '../../../src/process/run-command.js';
 import { archiveCommand } from '../../../src/setup/backup/settings.js';
+import { ownerFor } from '../../../src/setup/host/owner.js';
+import { hasNoClients } from '../../../src/setup/host-setup/client-networks.js';
+import { directoryAt } from '../../../src/setup/node/local-server.js';
 import { until } from '../../../src/testbed/until.js';
 import {
   createServer,
@@ -17,10 +23,11 @@ import {
   textOf,
   write,
 } from '../../support/backup-hosts.js';
-import type { Outcome } from '../../support/command-line.js';
+import { environment, type Outcome, program } from '../../support/command-line.js';
+import { gateOptions } from '../../support/default-gate.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { whyNoPgBackRest } from '../../support/pgbackrest.js';
-import { SetupHost } from '../../support/setup-host.js';
+import { installation, SetupHost } from '../../support/setup-host.js';
 
 describe('one command for each host', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   const cluster = new LoopbackCluster();
@@ -41,6 +48,35 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
   const startOf = async (host: SetupHost) =>
     (await host.query('select pg_postmaster_start_time()::text as at'))[0].at;
   const isUntouched = (host: SetupHost): boolean => !existsSync(host.data) && textOf(host) === packageFile;
+
+  /** Kills `join` as it announces that step, and returns what it has printed. */
+  async function killedAt(host: SetupHost, step: RegExp): Promise<string> {
+    const args = [
+      ...[
+        'join',
+        '-D',
+        etc(host),
+        '--name',
+        host.name,
+        '--no-service',
+        '--host',
+        '127.0.0.1',
+        ...gateOptions(installation, []),
+      ],
+      ...['--from', cluster.conninfoOf(n1), '--bin-directory', installation.binDirectory],
+    ];
+    const child = spawn(process.execPath, [program, ...args], {
+      env: environment(),
+      stdio: ['ignore', 'ignore', 'pipe'],
+    });
+    let err = '';
+    child.stderr.on('data', (chunk) => {
+      err += chunk;
+      if (step.test(err)) child.kill('SIGKILL');
+    });
+    assert.equal((await once(child, 'exit'))[1], 'SIGKILL', err);
+    return err;
+  }
 
   after(async () => {
     for (const host of [...cluster.hosts, n4]) await host.killWorker();
@@ -98,7 +134,22 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     },
   );
 
+  cluster.step("the objects of init do not count as a server's clients", async () => {
+    const login = { owner: ownerFor(n1.data), username: undefined, dbname: 'postgres' };
+    const isUnused = (): Promise<boolean> => hasNoClients(directoryAt(etc(n1)), login);
+    assert.equal(await isUnused(), true);
+    for (const [object, definition] of [
+      ['table t', '(i int)'],
+      ['role app', ''],
+    ]) {
+      await n1.query(`create ${object} ${definition}`);
+      assert.equal(await isUnused(), false, object);
+      await n1.query(`drop ${object}`);
+    }
+  });
+
   cluster.step('a second cluster does not get that repository', async () => {
+    await createServer(cluster, n4);
     const second = n4.setUp(
       'init',
       '-D',
@@ -113,7 +164,7 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
       join(folder, 'other'),
     );
     await fails(second, 4, /is in use by another cluster/);
-    assert.ok(isUntouched(n4));
+    assert.equal(textOf(n4), packageFile);
   });
 
   cluster.step("join takes nothing but a valid place from the master's file", async () => {
@@ -139,10 +190,15 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     assert.deepEqual([isUntouched(n2), statSync(ofRoot).uid], [true, process.getuid?.()]);
   });
 
-  cluster.step('without a backup, join copies the master', async () => {
+  cluster.step('without a backup, join copies the master, and continues after a kill', async () => {
+    const first = await killedAt(n2, /check that pgBackRest finds/);
+    const second = await killedAt(n2, /could archive/);
     const { out, err } = await succeeds(joins(n2));
-    assert.match(err, /shares .* with n1.*write .*full=30.*copy n1.*could archive.*register n2/s);
-    assert.doesNotMatch(err, /clone_command|still lacks/);
+    assert.match(
+      first + second + err,
+      /shares .* with n1.*write .*full=30.*copy n1.*could archive.*register n2/s,
+    );
+    assert.doesNotMatch(second + err, /clone_command|still lacks/);
     assert.equal(out, '');
     assert.equal(await show(n2, 'archive_mode'), 'on');
     assert.match(
@@ -163,7 +219,7 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
   cluster.step('two hosts join at once, one from the backup and one with --node-only', async () => {
     const [third, fourth] = await Promise.all([
       reportOf(joins(n3, '--json')),
-      succeeds(joins(n4, '--node-only')),
+      succeeds(joins(n4, '--node-only', '--force')),
     ]);
     for (const host of [n3, n4]) startWorker(host);
     assert.match(third.plan.join('\n'), /with clone_command/);
@@ -178,9 +234,9 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
 
   cluster.step('a repeated join finishes a node that is master by now', async () => {
     const mayMove = async (): Promise<boolean> =>
-      (await cluster.run(n1, 'switchover', '--to', 'n4', '--dry-run')).code === 0;
-    await until('a switchover is possible', mayMove, 90_000, 1000);
-    await succeeds(cluster.run(n1, 'switchover', '--to', 'n4'));
+      (await cluster.run(n1, 'switchover', 'n4', '--dry-run')).code === 0;
+    await until('a switchover is possible', mayMove, 30_000, 1000);
+    await succeeds(cluster.run(n1, 'switchover', 'n4'));
     assert.match(
       (await succeeds(joins(n4, '--from', `127.0.0.1:${cluster.portOf(n4)}`))).err,
       /is the master/,
@@ -201,5 +257,30 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     );
     await fails(joins(n3, '--from', `127.0.0.1:${cluster.portOf(n4)}`), 4, /the pool needs.*--node-only/s);
     assert.ok(isUntouched(n3));
+  });
+
+  cluster.step('an adopted standby gets the archive settings, with a restart', async () => {
+    await succeeds(cluster.run(n4, 'del-node', 'n3'));
+    await succeeds(cluster.run(n4, 'set', 'pg_keeper.host_setup=backups'));
+    const commands = {
+      pg_basebackup: ['-D', n3.data, '-R', '-N', '-c', 'fast', '-d', cluster.conninfoOf(n4)],
+      pg_ctl: ['start', '-D', etc(n3), '-l', `${n3.data}.server`],
+    };
+    for (const [name, args] of Object.entries(commands)) {
+      if (name === 'pg_ctl')
+        write(join(n3.data, 'postgresql.auto.conf'), `primary_conninfo = '${cluster.conninfoOf(n4)}'\n`);
+      const { ok, output } = await runProgram(join(installation.binDirectory, name), args, {
+        timeoutMs: 60_000,
+        asOwnerOf: folder,
+      });
+      assert.ok(ok, output);
+    }
+    const from = ['--from', `127.0.0.1:${cluster.portOf(n4)}`];
+    await fails(joins(n3, ...from), 4, /must be restarted, for archive_mode/);
+    await succeeds(joins(n3, ...from, '--restart'));
+    assert.deepEqual(
+      [await show(n3, 'archive_mode'), await show(n3, 'archive_command')],
+      ['on', archiveCommand],
+    );
   });
 });
