@@ -79,6 +79,11 @@ export function placeOf(
 }
 
 export function placeAt(host = '', port = defaultPort): Pick<Place, 'port' | 'socketFolder'> {
+  // The server's user can set both, and must not add lines to a file that root writes.
+  if (/\p{Cc}/u.test(host + port))
+    throw refused("the server's port or socket directory has a control character", [
+      'Correct it in postgresql.conf.',
+    ]);
   return {
     port: port === defaultPort ? null : port,
     socketFolder: host.startsWith('/') && !usualSocketFolder.test(host) ? host : null,

@@ -192,8 +192,8 @@ function serverSteps(ready: PreparedInit, options: InitOptions, { beforeStart }:
   });
   return [
     ...steps,
-    ...beforeStart,
     ...installSteps(server),
+    ...beforeStart,
     configurationStep(server, {
       owner: login.owner,
       settings,

@@ -377,14 +377,15 @@ export function reportJoin(
 }
 
 function adviseNext(
-  { replica }: PreparedJoin,
+  ready: PreparedJoin,
   { name }: JoinOptions,
   { voting, voters, isStrict, hasListener, awaitsThirdNode }: Outcome,
   { parts }: JoinHostPlan,
 ): void {
   if (isSupervised()) return;
   // HAProxy needs the listener, so a cluster without one has no files of proxy-config.
-  if (hasListener && replica === null && !parts.includes('pool')) printStderr(staleProxyAdvice(name));
+  if (hasListener && ready.replica === null && !askedParts(ready).includes('pool'))
+    printStderr(staleProxyAdvice(name));
   if (awaitsThirdNode) printStderr('Next: join the third host. A safe failover needs three voters.');
   else if (voters === 2) printStderr(twoNodesText(isStrict));
   else if (voting && parts.length > 0)

@@ -1,16 +1,26 @@
 /** `init --repository` and `join` with real pgBackRest: one command for each host. The pool needs systemd, so only its refusals are here. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { join } from 'node:path';
-import { after, describe } from 'node:test';
+import { after, describe, test } from 'node:test';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { runProgram } from '../../../src/process/run-command.js';
 import { archiveCommand } from '../../../src/setup/backup/settings.js';
 import { ownerFor } from '../../../src/setup/host/owner.js';
 import { hasNoClients } from '../../../src/setup/host-setup/client-networks.js';
 import { directoryAt } from '../../../src/setup/node/local-server.js';
+import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import {
   createServer,
@@ -37,7 +47,7 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
   const pages = join(folder, 'pages');
   const pager = [
     'pg_keeper.event_mode=pager',
-    `pg_keeper.event_command=env | grep ^PGKEEPER_ | xargs >> ${pages}`,
+    `pg_keeper.event_command=env | grep ^PGKEEPER_ >> ${pages}`,
   ].flatMap((one) => ['--set', one]);
   const init = (...more: string[]): Promise<Outcome> =>
     cluster.init('-D', etc(n1), '--repository', repository, ...more);
@@ -82,6 +92,47 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     for (const host of [...cluster.hosts, n4]) await host.killWorker();
     await n4.remove();
     await cluster.remove();
+  });
+
+  test('init creates a new server that archives from its first start', {
+    skip: process.getuid?.() !== 0,
+  }, async () => {
+    const fresh = new SetupHost(folder, 'fresh');
+    const [fake, store] = [join(folder, 'etc'), freshFolder(folder, 'store')];
+    mkdirSync(fake);
+    for (const name of ['passwd', 'group', 'ld.so.cache']) cpSync(`/etc/${name}`, join(fake, name));
+    const options = `repo1-path=${store}\nlock-path=${folder}/lock\nlog-level-file=off`;
+    write(join(fake, 'pgbackrest.conf'), `[global]\n${options}\n[main]\npg1-path=${fresh.data}\n`);
+    const args = [
+      ...[
+        'init',
+        '-D',
+        fresh.data,
+        '--name',
+        fresh.name,
+        '--no-service',
+        '--repository',
+        store,
+        '--host',
+        '127.0.0.1',
+      ],
+      ...['--port', String(await cluster.choosePort(fresh)), '--passfile', join(folder, 'fresh-pgpass')],
+      ...['--bin-directory', installation.binDirectory, '--set', 'shared_buffers=16MB'],
+    ];
+    // A server without a configuration folder takes pgBackRest's file from /etc, so it gets an /etc of its own.
+    const script = 'mount --bind "$0" /etc && exec "$@"';
+    try {
+      const { status, stderr } = spawnSync(
+        'unshare',
+        ['-m', 'sh', '-c', script, fake, process.execPath, program, ...args],
+        { env: environment(), encoding: 'utf8' },
+      );
+      assert.equal(status, 0, stderr);
+      const sql = 'select archived_count > 0 as archives, failed_count::int as failed from pg_stat_archiver';
+      assert.deepEqual(await fresh.query(sql), [{ archives: true, failed: 0 }]);
+    } finally {
+      await fresh.remove();
+    }
   });
 
   cluster.step('init refuses before any change', async () => {
@@ -214,6 +265,8 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     const again = (await succeeds(joins(n2))).err;
     assert.match(again, /n1 .*master.*pgkeeper check finds no problem.*Next: join the third host/s);
     assert.doesNotMatch(again, /two masters|warning:/);
+    await succeeds(cluster.run(n1, 'test-page'));
+    assert.notEqual(readFileOrEmpty(pages), '');
   });
 
   cluster.step('two hosts join at once, one from the backup and one with --node-only', async () => {
