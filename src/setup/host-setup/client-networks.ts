@@ -7,15 +7,15 @@ import { type Login, withSuperuser } from '../host/superuser.js';
 import { isUnused } from '../host/unused-server.js';
 import { isRunning } from '../node/local-server.js';
 
-/** Our schemas have the names of our roles. Once a pool is registered, the rules are the operator's. */
+/** Once a pool is registered, the rules are the operator's. */
 const onlyOursSql = `select where to_regnamespace('pgkeeper') is not null
   and coalesce(current_setting($2, true), '') = ''
   and not exists (select from pg_database where oid >= 16384)
   and not exists (select from pg_roles where oid >= 16384 and rolname::text <> all($1::text[]))
   and not exists (select from pg_class where oid >= 16384 and relname <> 'dblink_pkey_results'
-    and relnamespace::regnamespace::text <> all($1 || array['pg_toast']))
+    and relnamespace::regnamespace::text !~ '^(pgkeeper(_|$)|pg_toast$)')
   and not exists (select from pg_proc where oid >= 16384 and probin is distinct from '$libdir/dblink'
-    and pronamespace::regnamespace::text <> all($1))
+    and pronamespace::regnamespace::text !~ '^pgkeeper(_|$)')
   and not exists (select from pg_largeobject_metadata)`;
 
 /** True for a new or unused server, also after an interrupted `init`. `directory` is null for a new one. */
