@@ -82,10 +82,13 @@ export async function poolLogins(
   return addresses.flat().map((address) => loginOf({ user: poolRole, database, address, hasTls }));
 }
 
-/** The clients that are connected now, and the superuser's login that `init` and `uninstall` use. */
-export function otherLogins({ clients, firstSuperuser, database }: HbaServer): readonly KnownLogin[] {
-  const owner = { user: firstSuperuser, database, address: null, hasTls: false };
-  return [owner, ...clients.filter(({ isOfCluster }) => !isOfCluster)].map(loginOf);
+/** The superuser's login that `init` and `uninstall` use. */
+export function superuserLogin({ firstSuperuser, database }: HbaServer): KnownLogin {
+  return loginOf({ user: firstSuperuser, database, address: null, hasTls: false });
+}
+
+export function clientLogins(clients: readonly ConnectedClient[]): readonly KnownLogin[] {
+  return clients.filter(({ isOfCluster }) => !isOfCluster).map(loginOf);
 }
 
 export function interfacesOfHost(): Surroundings['interfaces'] {

@@ -2,10 +2,11 @@
 import type pg from 'pg';
 import { type HbaServer, readMemberships } from '../../postgres/registry/hba.js';
 import { fileProblems, type HbaFile, rulesNow, rulesWith } from './hba-file.js';
-import { clusterLogins, interfacesOfHost, otherLogins, poolLogins } from './known-logins.js';
+import { clientLogins, clusterLogins, interfacesOfHost, poolLogins, superuserLogin } from './known-logins.js';
 import { type KnownLogin, lockoutOf } from './lockouts.js';
 import { unrevokedRules } from './lost-clients.js';
 import { possibleRules, takesPassword } from './matching.js';
+import { poolClients } from './pool-clients.js';
 import type { HbaVerdict } from './report.js';
 import { ruleText } from './rules.js';
 import { blockTextOf } from './shared-block.js';
@@ -62,9 +63,20 @@ export async function validateRules(
       (login) => !possibleRules(after, login, around).every((rule) => rule !== null && takesPassword(rule)),
     ),
   ).map((text) => `${text}, which a pool needs; pgkeeper hba of release 0.9.0 or later keeps that login`);
+  const clients = clientLogins([...server.clients, ...(await poolClients(node.client, server, consoles))]);
+  const lost = clients.filter((login) => broken([login]).length > 0);
   return {
     problems: [],
     lockouts: shortened([...broken(await clusterLogins(server, node.name)), ...ofPools]),
-    warnings: shortened([...unrevoked, ...broken(otherLogins(server))]),
+    warnings: [
+      ...lostRoles(lost),
+      ...shortened([...unrevoked, ...broken([superuserLogin(server), ...lost])]),
+    ],
   };
+}
+
+/** The list of the logins is shortened, so this one names every role. */
+function lostRoles(lost: readonly KnownLogin[]): readonly string[] {
+  const roles = [...new Set(lost.map(({ user }) => user))].sort();
+  return roles.length === 0 ? [] : [`these rules lock out roles that are connected now: ${roles.join(', ')}`];
 }

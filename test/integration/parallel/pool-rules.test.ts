@@ -169,6 +169,30 @@ describe('client rules and a pool', {
     await assert.rejects(pooled(), /pg_hba.conf rejects|login has been failing/);
   });
 
+  cluster.step(
+    "a pool's idle client is named if the rules lock it out, although it has no session",
+    async () => {
+      await give(usual);
+      await restartPool();
+      const idle = await proxy.connect('app');
+      try {
+        await idle.query('select');
+        const ofApp = "from pg_stat_activity where usename = 'app'";
+        await master.server.query(`select pg_terminate_backend(pid, 5000) ${ofApp}`);
+        assert.deepEqual(await master.server.query(`select ${ofApp}`), []);
+        const { err } = await succeed([...fileWith(rulesFor('host shop app')), '--dry-run']);
+        assert.match(err, /warning: on n1: these rules lock out roles that are connected now: app\n/);
+        assert.match(err, /the login of app to the database postgres from 127.0.0.1/);
+        assert.doesNotMatch(
+          (await succeed([...fileWith(rulesFor('host all app')), '--dry-run'])).err,
+          /lock out/,
+        );
+      } finally {
+        await idle.end();
+      }
+    },
+  );
+
   cluster.step('a new rule by address is named, because the pool hides the addresses', async () => {
     const rules = `host all app 10.9.0.0/16 reject\n${usual}`;
     assert.match((await give(rules)).err, /cannot enforce the addresses.*"host all app 10.9.0.0\/16 reject"/);

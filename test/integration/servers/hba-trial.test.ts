@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type pg from 'pg';
+import pg from 'pg';
 import { reloadServer } from '../../../src/postgres/registry/cluster-settings.js';
 import { readHbaServer, storeRules } from '../../../src/postgres/registry/hba.js';
 import { overridingLocation, readHbaFile, replaceHbaFile } from '../../../src/settings/hba/hba-file.js';
@@ -94,6 +94,23 @@ test("a rule for a group or for this host can be a lockout, and one for the supe
     (await verdictOn('local all all md5')).warnings.join(),
     /postgres by the Unix socket from trust to md5/,
   );
+});
+
+test('every connected role that the rules lock out is named, also beyond the list of logins', async () => {
+  const roles = [...'abcdefghijkl'].map((letter) => `app_${letter}`);
+  await client.query([...roles, 'kept'].map((role) => `create role ${role} login`).join('; '));
+  const sessions = [...roles, 'kept'].map(
+    (user) => new pg.Client({ host: client.host, port: client.port, user, database: 'postgres' }),
+  );
+  try {
+    await Promise.all(sessions.map((session) => session.connect()));
+    const { lockouts, warnings } = await verdictOn(`host all ${roles.join(',')} all reject`);
+    assert.deepEqual(lockouts, []);
+    assert.equal(warnings[0], `these rules lock out roles that are connected now: ${roles.join(', ')}`);
+    assert.equal(warnings.at(-1), 'and 2 more');
+  } finally {
+    await Promise.all(sessions.map((session) => session.end()));
+  }
 });
 
 test('written rules decide a login, and a node that joins does not take them for own lines', async () => {
