@@ -23,6 +23,9 @@ export interface EventHookOptions {
   readonly warn: (message: string) => void;
   /** Called when `error` has changed. */
   readonly onChange: () => void;
+  /** How long the set-up of a new cluster may still take. It never rejects. */
+  readonly setupLeftMs: () => Promise<number>;
+  readonly hasTwoNodes: () => boolean;
 }
 
 /** Events about another voter or the whole cluster. */
@@ -82,6 +85,7 @@ export class EventHook {
   /** The calls that a pager has not got yet. */
   #failedRuns: readonly Call[] = [];
   #retry: NodeJS.Timeout | undefined;
+  #setupEnd: NodeJS.Timeout | undefined;
   #failure: { readonly command: string; readonly error: string; readonly at: number } | null = null;
 
   constructor(options: EventHookOptions) {
@@ -106,7 +110,20 @@ export class EventHook {
     if (!isPage(record, mode(), view.isPaused)) return;
     if (!ofFindings.has(record.code) && this.#isRepeat(record)) return;
     if (seenByAll.has(record.code) && !isReporter(view, subjectOf(record))) return;
-    this.#add(callOf(runOf(record, record.epoch, view)));
+    if (code === 'two-nodes') void this.#addAfterSetup(record);
+    else this.#add(callOf(runOf(record, record.epoch, view)));
+  }
+
+  /** A new cluster has two nodes until the third has joined. The call waits for the end of its first hour. */
+  async #addAfterSetup(record: ReasonRecord): Promise<void> {
+    const { setupLeftMs, hasTwoNodes, view } = this.#options;
+    const add = (): void => {
+      if (hasTwoNodes()) this.#add(callOf(runOf(record, record.epoch, view())));
+    };
+    const leftMs = await setupLeftMs();
+    clearTimeout(this.#setupEnd);
+    if (leftMs > 0) this.#setupEnd = setTimeout(add, leftMs).unref();
+    else add();
   }
 
   /** Pages the beginning or end of a finding. Resolves with false if the page is still owed. `isAlone`: it joins no earlier page. */

@@ -1,6 +1,9 @@
 /** The operator's commands that a worker runs, with the settings that apply to them. */
+import { readSetupLeftMs } from '../../cluster/polls/first-hour.js';
+import { areTwoNodes } from '../../core/lease/two-nodes.js';
 import type { Logger } from '../../logging.js';
 import type { Emit } from '../../ports.js';
+import { withClient } from '../../postgres/client/connect.js';
 import { fetchPoolPassword } from '../../postgres/upkeep/pool-login.js';
 import { PgBouncerPools } from '../../postgres/upkeep/pools.js';
 import { CommandHooks, type HookContext, runHook } from '../../process/hook.js';
@@ -17,6 +20,8 @@ export interface NodeHooks {
   /** The consoles of the pools that may still be paused. */
   readonly unresumedPools: () => readonly string[];
 }
+
+const session = { applicationName: 'pgkeeper', connectTimeoutMs: 2000 };
 
 const noHooks = {
   roleCommand: '',
@@ -68,6 +73,9 @@ export function createHooks(
       command: () => outward().eventCommand,
       mode: () => settings().eventMode,
       onChange: onEventError,
+      // An age that cannot be read silences nothing.
+      setupLeftMs: () => withClient(settings().ownConninfo, session, readSetupLeftMs).catch(() => 0),
+      hasTwoNodes: () => areTwoNodes(worker().registry?.voters ?? []),
       view: () => worker().view(),
       run: (command, run) => runHook(command, run, context),
       warn: (message) => logger.warn(message),

@@ -7,10 +7,13 @@ import { EventHook, errorMs, maxQueuedEvents, retryMs } from '../../../src/daemo
 import { runHook } from '../../../src/process/hook.js';
 import { decision, HeldCommands, masterView, standbyView } from '../../support/hook-fixtures.js';
 
+const oldCluster = { setupLeftMs: async () => 0, hasTwoNodes: () => false };
+
 function fixture(view: NodeView = masterView, mode: 'warnings' | 'pager' = 'warnings') {
   const commands = new HeldCommands();
   const warnings: string[] = [];
   const warn = (message: string) => void warnings.push(message);
+  const cluster = { setupLeftMs: 0, hasTwoNodes: true };
   const hook = new EventHook({
     command: () => 'page %v',
     mode: () => mode,
@@ -18,8 +21,10 @@ function fixture(view: NodeView = masterView, mode: 'warnings' | 'pager' = 'warn
     run: commands.run,
     warn,
     onChange: () => undefined,
+    setupLeftMs: async () => cluster.setupLeftMs,
+    hasTwoNodes: () => cluster.hasTwoNodes,
   });
-  return { commands, warnings, hook };
+  return { commands, warnings, hook, cluster };
 }
 
 /** Hands over an event as the worker does. */
@@ -111,6 +116,7 @@ test('the shell gets the code, and the sentence as text without passwords', asyn
     log: ({ detail }: { readonly detail: string }) => void printed.push(detail),
   };
   const hook = new EventHook({
+    ...oldCluster,
     mode: () => 'warnings',
     onChange: () => undefined,
     command: () => 'echo %v %n "$PGKEEPER_SENTENCE"; echo "$PGKEEPER_SENTENCE" | grep -c hunter2 || true',
@@ -185,6 +191,7 @@ test('a call that the pager rejects delays no other, and is given up', async (co
 test("an error leaves out the command's output, and ends after an hour", async (context) => {
   const detail = 'event_command: exit code 8: https://pager.example/TOKEN: 500';
   const hook = new EventHook({
+    ...oldCluster,
     command: () => 'page',
     mode: () => 'warnings',
     view: () => masterView,
@@ -203,6 +210,20 @@ test('two nodes without a witness page nobody', async () => {
   const { commands, hook } = fixture(masterView, 'pager');
   give(hook, lasts('two-nodes'));
   assert.deepEqual(await commands.finishAll(), []);
+});
+
+test("the warning of two nodes waits for the end of the cluster's first hour, and a third node ends it", async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout'] });
+  for (const hasTwoNodes of [true, false]) {
+    const { commands, hook, cluster } = fixture(masterView, 'warnings');
+    cluster.setupLeftMs = 600_000;
+    give(hook, decision('two-nodes'));
+    assert.deepEqual(await commands.started(), []);
+    cluster.hasTwoNodes = hasTwoNodes;
+    context.mock.timers.tick(600_000);
+    assert.deepEqual(await commands.finishAll(), hasTwoNodes ? ['two-nodes'] : []);
+  }
+  assert.deepEqual(await callsFor([decision('two-nodes')], masterView), ['two-nodes']);
 });
 
 test("a finding's page shows its code, and its failure is left to the caller", async (context) => {
