@@ -29,12 +29,22 @@ export function createProgram(finish: Finish): Command {
     .exitOverride()
     .hook('preAction', async (_, command) => {
       if (!['worker', 'guard', 'demo'].includes(command.name())) useRightsOfUsers();
+      await completeOptions(command);
       if (['init', 'join', 'clone', 'rejoin', 'worker'].includes(command.name()))
         await lockVolumeOf(command.opts());
     });
   configureHelp(program);
   addCommands(program, finish);
+  for (const command of program.commands.filter((one) => ['init', 'join'].includes(one.name())))
+    for (const option of command.options) if (option.long !== '--from') option.makeOptionMandatory(false);
   return program;
+}
+
+async function completeOptions(command: Command): Promise<void> {
+  if (['init', 'join'].includes(command.name()))
+    (await import('./default-options.js')).completeNewNode(command);
+  if (['password', 'restore'].includes(command.name()))
+    (await import('./default-options.js')).completeNode(command);
 }
 
 /** Comes before the command, whose first steps clean up after what looks like a killed copy. */

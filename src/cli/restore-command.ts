@@ -17,10 +17,8 @@ export function addRestore(program: Command, finish: Finish): void {
     .addOption(
       new Option(
         '-D, --data-directory <dir>',
-        "the node's data directory, or Debian's /etc/postgresql/VERSION/NAME",
-      )
-        .env('PGDATA')
-        .makeOptionMandatory(),
+        "the node's data directory, or Debian's /etc/postgresql/VERSION/NAME (default: the host's only node)",
+      ).env('PGDATA'),
     );
   addTargetOptions(command)
     .option(

@@ -35,7 +35,7 @@ export async function givenPassword(options: SetupOptions, role: string): Promis
   const { passwordFile, password } = options;
   if (passwordFile !== undefined)
     return passwordInFile(passwordFile, [
-      'For pgkeeper join, copy it from the host on which pgkeeper init ran, and give the path of the copy.',
+      'For pgkeeper join, copy it from the host on which pgkeeper init ran. Or leave out --password-file, and paste what pgkeeper password show prints there.',
     ]);
   return password === true ? askPassword(role) : null;
 }

@@ -1,6 +1,7 @@
-/** `pgkeeper password`: changes or restores the password of the workers' role, on hosts from `init` and `join`. */
+/** `pgkeeper password`: shows, changes or restores the password of the workers' role, on hosts from `init` and `join`. */
 
 import { resolve } from 'node:path';
+import { currentInvocation, otherOwnerHint } from '../../../cluster/connection/server-owner.js';
 import { withSession } from '../../../cluster/connection/session.js';
 import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
@@ -8,6 +9,7 @@ import { scramVerifier } from '../../../postgres/client/new-password.js';
 import { passwordFromFile } from '../../../postgres/client/passfile.js';
 import { accountOwning } from '../../../process/accounts.js';
 import { switchUser } from '../../../process/change-user.js';
+import { resolveDataPath } from '../../../process/data-directory.js';
 import { replaceFile } from '../../../process/files/durable.js';
 import {
   cancelPasswordChange,
@@ -29,8 +31,9 @@ import { printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { apply } from './apply.js';
 import { type Local, onMaster, writeVerifier } from './role.js';
+import { show } from './show.js';
 
-export type PasswordStep = 'prepare' | 'apply' | 'restore';
+export type PasswordStep = 'show' | 'prepare' | 'apply' | 'restore';
 
 export interface PasswordOptions {
   readonly dataDirectory: string;
@@ -47,10 +50,21 @@ export async function runPassword(step: PasswordStep, options: PasswordOptions):
     throw wrongUsage('--password-file is for pgkeeper password prepare');
   const given = passwordFile === undefined ? null : passwordInFile(passwordFile);
   const place = resolve(options.dataDirectory);
-  // The server's user chooses the path of the password file, so root must not write there.
-  const owner = accountOwning(place);
+  // The server's user chooses the path of the password file, so root must neither read nor write there.
+  const owner = accountOwning(place) ?? accountOwning(resolveDataPath(place));
+  const stranger = otherOwnerHint(resolveDataPath(place), currentInvocation());
+  if (step === 'show' && stranger !== null)
+    throw refused(`only root and the server's user may see the password of ${place}`, [stranger]);
   if (isRoot() && owner !== null) switchUser(owner);
+  if (step === 'show' && isRoot())
+    throw refused(`${directoryAt(place).path} has no owner with whose rights root could read the password`, [
+      "Run this as the server's user.",
+    ]);
   const local = localAt(place);
+  if (step === 'show') {
+    show(local, options.json === true);
+    return exitCodes.done;
+  }
   if (step !== 'restore' && localPlatform(directoryAt(place).path) === 'run')
     throw refused('pgkeeper run manages the password of this node', [
       'Change its --password-file (docs/run.md, "Change the password").',
