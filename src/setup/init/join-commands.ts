@@ -4,7 +4,10 @@ import { isIPv6 } from 'node:net';
 import { userInfo } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { defaultPort } from '../../postgres/client/node-address.js';
 import { shellWord } from '../../terminal/command-advice.js';
+import { shortHostName } from '../host/default-name.js';
+import { isPackagedDefault } from '../host/host-servers.js';
 import type { InitOptions, PreparedInit } from './preparation.js';
 
 export interface JoinCommands {
@@ -13,6 +16,9 @@ export interface JoinCommands {
   readonly join: string;
   /** One line for each other node of a restored backup, if this node has the name of one of them. */
   readonly ofOldNodes: readonly string[];
+  /** The lines for a person, who pastes the password. They have only the flags that are needed. */
+  readonly short: readonly string[];
+  readonly passfile: string;
 }
 
 export interface OldNode {
@@ -58,13 +64,50 @@ export function joinCommands(
       ...(options.service ? [] : ['--no-service']),
     );
   const isInPlace = oldNodes?.some(({ name }) => name === options.name) === true;
-  const ofOldNodes = (isInPlace ? oldNodes : []).filter(({ name }) => name !== options.name).map(joinAs);
+  const others = (isInPlace ? oldNodes : []).filter(({ name }) => name !== options.name);
+  const ofOldNodes = others.map(joinAs);
+  const shortLine = (...place: readonly string[]): string =>
+    line(
+      ...[
+        'pgkeeper',
+        'join',
+        '--from',
+        shortAddress(conninfo),
+        ...(replacesServer ? ['--force'] : []),
+        ...place,
+      ],
+      ...(oldNodes === undefined ? [] : optionsAfterRestore(options)),
+      ...(options.service ? [] : ['--no-service']),
+    );
+  const directory = ['-D', resolve(options.dataDirectory)];
+  // --force replaces a stopped node only with -D.
+  const short = others.map(({ name, zone }) =>
+    shortLine(...directory, '--name', name, ...(zone === null ? [] : ['--zone', zone])),
+  );
+  if (short.length === 0)
+    short.push(
+      shortLine(
+        ...(isPackagedDefault(resolve(options.dataDirectory)) ? [] : directory),
+        ...(options.name === shortHostName() ? [] : ['--name', nextName]),
+      ),
+    );
   return {
     // The server's owner must be able to enter the folder, whatever root's umask is.
     copy: `${line('mkdir', '-p', '-m', '755', dirname(file))} && ${line('scp', '-p', source, file)}`,
     join: ofOldNodes[0] ?? joinAs({ name: nextName, zone: null }),
     ofOldNodes,
+    short,
+    passfile,
   };
+}
+
+/** HOST, or HOST:PORT. Only another database than postgres needs a conninfo. */
+function shortAddress(conninfo: string): string {
+  const [host = '', port = defaultPort, dbname = 'postgres'] = ['host', 'port', 'dbname'].map((keyword) =>
+    keywordOf(conninfo, keyword),
+  );
+  if (dbname !== 'postgres') return withKeywords(conninfo, { passfile: null, user: null });
+  return `${isIPv6(host) ? `[${host}]` : host}${port === defaultPort ? '' : `:${port}`}`;
 }
 
 function optionsAfterRestore({ binDirectory }: Pick<InitOptions, 'binDirectory'>): readonly string[] {

@@ -2,8 +2,12 @@
 
 import { shellWord } from '../../terminal/command-advice.js';
 import { print, printStderr } from '../../terminal/output.js';
+import { ownerFor } from '../host/owner.js';
+import { storedPassword, workerRole } from '../host/password.js';
 import type { JoinCommands } from './join-commands.js';
 import type { InitOptions, PreparedInit } from './preparation.js';
+
+const generatedForm = /^[\w-]{32}$/;
 
 export function report(
   { server }: Pick<PreparedInit, 'server'>,
@@ -15,6 +19,35 @@ export function report(
     printStderr(
       `Start its worker, and keep it running: pgkeeper worker -D ${shellWord(server.dataDirectory)}`,
     );
+  // A script may run on a terminal too, as under ssh -t.
+  const isScript = options.json === true || options.passwordFile !== undefined;
+  if (process.stdout.isTTY && !isScript && options.replacesPatroni === undefined)
+    reportToPerson(server.dataDirectory, options, commands);
+  else reportToScript(options, commands);
+  if (options.zone !== undefined && !commands.join.includes(' --zone '))
+    printStderr("Add --zone with that host's zone.");
+  if (options.replicationHost !== undefined)
+    printStderr("Add --replication-host with that host's own address.");
+}
+
+function reportToPerson(dataDirectory: string, options: InitOptions, commands: JoinCommands): void {
+  const password = storedPassword(ownerFor(dataDirectory), commands.passfile, workerRole) ?? '';
+  // A repeated command finds the password of the first one, which the operator may have chosen.
+  if (options.password !== true && generatedForm.test(password)) {
+    print(`\nThe cluster's password, which pgkeeper password show prints again:\n\n  ${password}\n`);
+  } else print("\npgkeeper password show prints the cluster's password.");
+  if (commands.ofOldNodes.length > 0)
+    print(
+      'On each other host, run the line with its name, and paste the password. --force moves a stopped node aside:',
+    );
+  else {
+    const name = commands.short.some((line) => line.includes(' --name ')) ? ' with its own --name' : '';
+    print(`On each other host, run this${name}, and paste the password:`);
+  }
+  print(`\n${commands.short.map((line) => `  ${line}\n`).join('')}`);
+}
+
+function reportToScript(options: InitOptions, commands: JoinCommands): void {
   const hasOldNames = commands.ofOldNodes.length > 0;
   const names = hasOldNames
     ? ' Run the line with the name of that host. --force moves a stopped node aside, and refuses one that runs.'
@@ -27,8 +60,4 @@ export function report(
   else print(commands.join);
   // Scripts expect one line on stdout.
   for (const line of commands.ofOldNodes.slice(1)) printStderr(line);
-  if (options.zone !== undefined && !commands.join.includes(' --zone '))
-    printStderr("Add --zone with that host's zone.");
-  if (options.replicationHost !== undefined)
-    printStderr("Add --replication-host with that host's own address.");
 }

@@ -85,20 +85,41 @@ function missingRules(message: string, user: string): readonly string[] {
   ];
 }
 
-/** `stored` is the password that an earlier run left on this host. */
+const isRefusedLogin = (error: unknown): error is ConnectionFailure =>
+  error instanceof ConnectionFailure && error.kind === 'auth';
+
+const isWrongPassword = (error: unknown): boolean => isRefusedLogin(error) && !/pg_hba/.test(error.message);
+
+/** A pasted password often has a space at one end. A password may also really have one, so that is tried first. */
+async function logInAtPrompt(from: string, user: string): Promise<Session> {
+  const typed = await askPassword(user);
+  return connect(withPassword(from, typed)).catch((error: unknown) => {
+    if (!isWrongPassword(error) || [typed, ''].includes(typed.trim())) throw error;
+    return connect(withPassword(from, typed.trim()));
+  });
+}
+
+/** `stored` is the password that an earlier run left on this host. It may be that of a former cluster. */
 async function logIn(options: JoinOptions, stored: string | undefined): Promise<Session> {
   const from = sourceConninfo(options.from);
   const { user } = parseTarget(from);
-  const password = (await givenPassword(options, user)) ?? passwordIn(resolveKeywords(from)) ?? stored;
   try {
-    return await connect(withPassword(from, password));
+    if (options.password === true && options.passwordFile === undefined)
+      return await logInAtPrompt(from, user);
+    const given = (await givenPassword(options, user)) ?? passwordIn(resolveKeywords(from));
+    const mayAsk = given === undefined && options.password !== false && isatty(0);
+    return await connect(withPassword(from, given ?? stored)).catch((error: unknown) => {
+      if (!mayAsk || !isWrongPassword(error)) throw error;
+      return logInAtPrompt(from, user);
+    });
   } catch (error) {
-    if (!(error instanceof ConnectionFailure) || error.kind !== 'auth') throw error;
-    if (password === undefined && options.password !== false && isatty(0))
-      return connect(withPassword(from, await askPassword(user)));
-    const hints = /pg_hba/.test(error.message)
-      ? missingRules(error.message, user)
-      : ['Copy the password file that init named to this host, and give it with --password-file.'];
+    if (!isRefusedLogin(error)) throw error;
+    const hints = isWrongPassword(error)
+      ? [
+          'To see the password, run this on a node of the cluster: pgkeeper password show',
+          'join asks for it on a terminal. A script gives it with --password-file.',
+        ]
+      : missingRules(error.message, user);
     throw new ConnectionFailure(error.kind, error.message, hints);
   }
 }

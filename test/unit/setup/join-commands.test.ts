@@ -45,6 +45,22 @@ test('after a restore, each old node gets its line with --force, unless the copy
   assert.doesNotMatch(joinCommands(ready, options).join, /--force/);
 });
 
+test('the short line names the port and the database only if they are unusual, and the old nodes with -D', () => {
+  const shortOf = (conninfo: string, origin = {}): readonly string[] =>
+    joinCommands({ conninfo, passfile: '/1.pgpass' }, options, origin).short.map((line) =>
+      line.replaceAll("'", ''),
+    );
+  const fromOf = (conninfo: string): string | undefined =>
+    /--from (.*) -D/.exec(shortOf(conninfo).join())?.[1];
+  assert.equal(fromOf('host=10.0.0.1 port=5432 dbname=postgres user=pgkeeper sslmode=require'), '10.0.0.1');
+  assert.equal(fromOf('host=fd00::1 port=5433'), '[fd00::1]:5433');
+  assert.equal(fromOf('host=db1 dbname=shop passfile=/1.pgpass'), 'host=db1 dbname=shop');
+  const oldNodes = ['n1', 'west'].map((name) => ({ name, zone: 'a' }));
+  assert.deepEqual(shortOf('host=10.0.0.1', { oldNodes }), [
+    'pgkeeper join --from 10.0.0.1 --force -D /data --name west --zone a',
+  ]);
+});
+
 test("the line replaces the server that Debian's package has created, but never one of Patroni", () => {
   const ready = { conninfo: 'host=10.0.0.1', passfile: '/1.pgpass' };
   for (const dataDirectory of ['/etc/postgresql/17/main', '/var/lib/postgresql/17/main/']) {
