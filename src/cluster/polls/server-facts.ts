@@ -18,6 +18,7 @@ import {
 import { archiveFiguresSql } from '../../postgres/upkeep/archiver.js';
 import { lostSlot } from '../../postgres/voting/observation.js';
 import { pollThrough } from '../../postgres/voting/probe.js';
+import { memoryFileName } from '../../settings/memory-sizes.js';
 import { programVersion } from '../../terminal/version.js';
 import { nameFieldsOf } from '../../text/authentication-lines.js';
 import { messageOf } from '../../text/error-text.js';
@@ -397,6 +398,8 @@ export interface ValueInForce {
   readonly unit: string | null;
   /** False for a default, which may depend on the host or on other settings. */
   readonly isConfigured: boolean;
+  /** `init` or `join` has chosen it by the memory of that host. */
+  readonly isSized?: boolean;
   readonly pendingRestart?: boolean;
 }
 
@@ -406,5 +409,6 @@ export interface ValueInForce {
  */
 export const valuesInForceSql = `select json_object_agg(lower(name collate "C"), json_build_object(
     'value', coalesce(reset_val, ''), 'unit', unit, 'pendingRestart', pending_restart,
+    'isSized', coalesce(sourcefile like '%/${memoryFileName}', false),
     'isConfigured', source in ('configuration file', 'command line', 'session'))) as all
   from pg_settings where context <> 'internal'`;

@@ -46,6 +46,7 @@ import {
   validateNewPassword,
   workerRole,
 } from '../host/password.js';
+import type { Step } from '../host/plan.js';
 import {
   betterDefaults,
   failoverTimeUnless,
@@ -66,6 +67,7 @@ import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '
 import { planServices } from '../units/services.js';
 import { checksumsSetting, mayEnableChecksums } from './checksums.js';
 import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './facts.js';
+import { memorySteps, noSizing, planMemory } from './memory.js';
 import {
   commandLineOf,
   type InitValidation,
@@ -103,6 +105,7 @@ export interface PreparedInit extends ServerPart {
   readonly conninfo: string;
   /** The settings that are removed from the server's other lines. */
   readonly staleSettings: readonly string[];
+  readonly memorySteps: readonly Step[];
 }
 
 /** What depends on whether the server is new, stopped or running. */
@@ -203,8 +206,14 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     options.replacesPatroni === undefined &&
     facts?.settings[checksumsSetting]?.setting === 'off' &&
     (await mayEnableChecksums(directory, login, binDirectory));
+  const memory =
+    options.pooler === true && options.replacesPatroni === undefined
+      ? await planMemory({ dataDirectory, directory, owner, facts }, request.settings)
+      : noSizing;
+  const resized = facts !== null && 'shared_buffers' in memory.sizes ? ['shared_buffers'] : [];
   const restartFor = [
     ...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])]),
+    ...(restarts ? resized : []),
     ...(enablesChecksums ? [checksumsSetting] : []),
   ];
   const settings = {
@@ -249,6 +258,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ...managerNotes,
       ...(inherited?.notes ?? []),
       ...part.notes,
+      ...memory.notes,
+      ...(restarts ? [] : resized.map(pendingNote)),
       ...faults,
       ...(facts?.foreignRows ? [foreignRowsText(facts.foreignRows)] : []),
       ...riskWarnings(request.settings),
@@ -269,6 +280,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     passfile,
     password,
     conninfo,
+    memorySteps: memorySteps(memory.sizes, configFile, dataDirectory),
     // A promoted standby still has these. As a standby again, it would use a login and a slot that no node knows.
     staleSettings: isAdopted
       ? ['primary_conninfo', 'primary_slot_name', ...(standbyNames in settings ? [standbyNames] : [])]

@@ -20,6 +20,7 @@ import { standbyNames } from '../../settings/cluster/names.js';
 import { setFileOf } from '../../settings/cluster/set-file.js';
 import { printStderr } from '../../terminal/output.js';
 import { editFile } from '../host/marked-block.js';
+import { writeMemoryFile } from '../host/memory-file.js';
 import type { SettingValues } from '../host/options.js';
 import {
   removeSettings,
@@ -52,6 +53,7 @@ export function configure(ready: PreparedJoin, name: string, folder: string): vo
   if (isCopied) dropMissingIncludes(configFile, folder, place);
   // The values of `pgkeeper set` on this host may be of a former cluster. No worker would remove those.
   if (copies && !isCopied) removeEntry(setFileOf(configFile));
+  if (copies) writeMemoryFile(configFile, folder, ready.memorySizes);
   const entries = (): readonly FileEntry[] =>
     [configFile, join(folder, 'postgresql.auto.conf')].flatMap((file) => readConfigurationFile(file).entries);
   // A copy lacks the master's files outside the data directory, and its links. A backup may have older ones.

@@ -45,6 +45,7 @@ import { storedPassword } from '../host/password.js';
 import { refuseBadSettings, socketFolder, workerConninfo } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
 import { portInUse } from '../host/used-port.js';
+import { noSizing } from '../init/memory.js';
 import { readInheritance } from '../node/former-manager.js';
 import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import {
@@ -63,6 +64,7 @@ import { claimForCopy } from './claim.js';
 import { hasContent, pathWithin } from './files.js';
 import { refuseNodeOfOtherCluster } from './former-node.js';
 import { readMasterAccess } from './master-rules.js';
+import { planMemoryOfCopy } from './memory.js';
 import { refuseOpenPasswordChange } from './open-password-change.js';
 import { planProtection } from './protection.js';
 import { delayOf, planReplica, type ReplicaPlan, refuseOtherKind } from './replica.js';
@@ -85,6 +87,8 @@ export interface PreparedJoin {
   readonly settings: SettingValues;
   /** The master's settings. They are written unless the node's files have them already. */
   readonly taken: SettingValues;
+  /** The memory settings of a copy, if `init` has sized the master's. */
+  readonly memorySizes: SettingValues;
   readonly configFile: string;
   readonly ruleFiles: RuleFiles;
   /** The master's files, by their paths on this host. */
@@ -252,6 +256,9 @@ async function decide(
     owner,
     ready.binDirectory,
   );
+  const memory = copies
+    ? planMemoryOfCopy(source.settings, dataDirectory, node.own, request.settings)
+    : noSizing;
   const files = { dataDirectory, configFile, binDirectory: ready.binDirectory };
   const services = options.service ? await planServices(files, owner, options) : null;
   return {
@@ -262,6 +269,7 @@ async function decide(
       ...(inherited?.notes ?? []),
       ...(replica?.notes ?? []),
       ...(!copies && runs ? startNotes(await nextStartFaults(files), needsRestart) : []),
+      ...memory.notes,
       ...ready.rules.notes,
       ...ready.protection.notes,
       ...(services?.notes ?? []),
@@ -271,6 +279,7 @@ async function decide(
     ],
     server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },
     settings: { ...own, ...gate.settings },
+    memorySizes: memory.sizes,
     isRegistered: registered !== undefined,
     needsRestart,
     isGatePending,

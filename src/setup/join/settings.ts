@@ -3,6 +3,7 @@ import { basename } from 'node:path';
 import type { FileEntry } from '../../process/configuration-file.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
+import { memoryFileName } from '../../settings/memory-sizes.js';
 import type { SettingValues } from '../host/options.js';
 import { workersOverrides } from '../host/server-settings.js';
 import type { Limit } from '../standby/limits.js';
@@ -16,11 +17,11 @@ export function lastValues(settings: readonly FileSetting[]): SettingValues {
   return Object.fromEntries(settings.map(({ name, value }) => [name, value]));
 }
 
-/** The settings that should be the same on every node, without those of `pgkeeper set`. */
+/** The settings that should be the same on every node, without those of `pgkeeper set` and the sized ones. */
 export function sharedSettings(master: readonly FileSetting[]): SettingValues {
   const isShared = ({ name, value, file }: FileSetting): boolean =>
     !ofOneNode.test(name) &&
-    basename(file) !== setFileName &&
+    ![setFileName, memoryFileName].includes(basename(file)) &&
     !(workersOverrides.includes(name) && basename(file) === 'postgresql.auto.conf') &&
     (name !== 'pg_keeper.http_listen' || /^(\*|0\.0\.0\.0|\[::\]):/.test(value));
   return lastValues(master.filter(isShared));
@@ -55,9 +56,10 @@ export function leftSettings(
   own: readonly FileEntry[],
   chosen: SettingValues,
 ): readonly string[] {
+  const unsized = lastValues(master.filter(({ file }) => basename(file) !== memoryFileName));
   // A restore turns the master's listener off. That is no choice that this node could lack.
-  const { 'pg_keeper.http_listen': listen, ...others } = lastValues(master);
-  return Object.keys(differingFrom(own, listen === 'off' ? others : lastValues(master))).filter(
+  const { 'pg_keeper.http_listen': listen, ...others } = unsized;
+  return Object.keys(differingFrom(own, listen === 'off' ? others : unsized)).filter(
     (name) => !identity.test(name) && !workersOverrides.includes(name) && !(name in chosen),
   );
 }

@@ -37,6 +37,8 @@ export function driftingNames(servers: readonly Omit<Server, 'inRecovery'>[]): r
 }
 
 function driftOf(name: string, servers: readonly Omit<Server, 'inRecovery'>[]): Finding | null {
+  // Values that were sized for each host differ on purpose.
+  if (servers.every((server) => server.valuesInForce?.[name]?.isSized === true)) return null;
   const nodesByValue = new Map<string, string[]>();
   let isConfigured = false;
   for (const server of servers) {
