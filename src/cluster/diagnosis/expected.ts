@@ -31,11 +31,8 @@ export function isExpected({ code, node, subject }: Finding, registry: Registry,
   const isOut = (name: string): boolean => isInMaintenance(registry, name) || work.rebuilds.includes(name);
   const kind = code === 'replica' ? (subject ?? '') : code;
   if (workCodes.includes(kind) || (node !== null && isOut(node))) return true;
-  if (
-    work.isBeingSetUp &&
-    (code === 'two-nodes' || (registry.voters.length < 2 && reserveCodes.includes(code)))
-  )
-    return true;
+  const setupCodes = registry.voters.length < 2 ? ['quorum', ...reserveCodes] : ['two-nodes'];
+  if (work.isBeingSetUp && setupCodes.includes(code)) return true;
   if (code === 'vacuum-blocked')
     return registry.nodes.some(({ name }) => isOut(name) && slotNameOf(name) === subject);
   if (work.isRestarting || openRequest(registry) !== null) return restartCodes.includes(code);

@@ -3,7 +3,7 @@
  * every other line, ALTER SYSTEM and `pgkeeper set` win. A rewind or a fresh copy keeps it, like every configuration file.
  */
 
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { type FileEntry, parseLine } from '../../process/configuration-file.js';
@@ -23,7 +23,8 @@ const memoryFileOf = (configFile: string): string => join(dirname(configFile), m
 
 /** A running server shows the limit of its unit. Without a unit, the server inherits that of this command. */
 export function memoryOfServer(dataDirectory: string): number {
-  const pid = hasServerProcess(dataDirectory) ? readPidFile(dataDirectory).pid : null;
+  const pid =
+    existsSync(dataDirectory) && hasServerProcess(dataDirectory) ? readPidFile(dataDirectory).pid : null;
   return Math.min(usableMemory('self'), usableMemory(pid ?? 'self'));
 }
 
