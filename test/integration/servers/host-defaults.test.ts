@@ -233,7 +233,7 @@ describe('the memory settings of init --pooler', { concurrency: false, skip }, (
   test('the lower values of a new server outlast a fresh copy, until pgkeeper set replaces them', async () => {
     const [n1, n2] = await newHosts('n1', 'n2', 512);
     const data = '/var/lib/postgresql/data';
-    await initSized(n1, { dataDirectory: data, set: ['work_mem=6MB'] });
+    await initSized(n1, { dataDirectory: data, set: ['work_mem=6MB'], async: true });
     assert.equal(await sql(n1, sizesSql), '512MB 1536MB 128MB 6MB');
     await startWorker(n1, data);
     await joinSmaller(n1, n2, `-D ${data}`);
