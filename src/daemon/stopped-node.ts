@@ -9,6 +9,7 @@ import { holdNames } from '../core/model/types.js';
 import type { Logger } from '../logging.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { readRequests } from '../postgres/reports/restart-request.js';
+import { findLaterRestore, uncheckedRestoreText } from '../process/archive/later-restore.js';
 import type { KnownNode } from '../process/known-nodes.js';
 import { readPidFile } from '../process/pid-file.js';
 import { runningPostmaster } from '../process/postmaster.js';
@@ -89,15 +90,36 @@ async function untilClusterStarts(node: StoppedNode): Promise<void> {
   let isCalled = false;
   const watchOthers = async (): Promise<void> => {
     for (; !isCalled; await delay(othersPollMs, undefined, { ref: false }))
-      if ((await sightsOfOthers(node)).some((one) => one.asksForStart || (one.isMaster && !one.isPaused)))
-        isCalled = true;
+      if ((await sightsOfOthers(node)).some(callsForStart)) isCalled = true;
   };
   void watchOthers();
   while (!isCalled && isMarkedStopped(dataDirectory) && !(await isUp(dataDirectory)))
     await delay(localPollMs);
   isCalled = true;
+  await whileReplaced(node);
   markStarting(dataDirectory);
   await startAgain(node);
+}
+
+const callsForStart = ({ knowsNode, asksForStart, isMaster, isPaused }: ServerState): boolean =>
+  knowsNode && (asksForStart || (isMaster && !isPaused));
+
+/**
+ * Keeps the server down if a restored cluster has taken this one's place, also after a reboot. Two old nodes would
+ * be a majority, and archive beside that cluster. A repository that cannot be read must not prevent a start.
+ */
+async function whileReplaced({ dataDirectory, control, logger }: StoppedNode): Promise<void> {
+  const restore = await findLaterRestore(dataDirectory).catch((error: unknown) => {
+    logger.warn(uncheckedRestoreText(maskedMessageOf(error)));
+    return null;
+  });
+  if (restore === null) return;
+  logger.warn(`${restore.problem}, so the server stays down. ${restore.hints.join(' ')}`);
+  for (; isMarkedStopped(dataDirectory); await delay(othersPollMs))
+    if (await isUp(dataDirectory))
+      await control
+        .stop('fast', stopTimeoutMs)
+        .catch((error: unknown) => logger.warn(maskedMessageOf(error)));
 }
 
 /** Starts a server that was stopped during a pause, in the role that it had. */
@@ -123,24 +145,30 @@ async function isUp(dataDirectory: string): Promise<boolean> {
 }
 
 interface ServerState {
+  /** False for a restored cluster that has the old password and one of the old addresses. */
+  readonly knowsNode: boolean;
   readonly asksForStart: boolean;
   readonly isMaster: boolean;
   readonly isPaused: boolean;
 }
 
-const sightSql = `select not pg_is_in_recovery() as "isMaster", pause = 'on' as "isPaused" from pgkeeper.cluster_plan`;
+const sightSql = `select not pg_is_in_recovery() as "isMaster", pause = 'on' as "isPaused",
+  $1::text is null or exists (select from pgkeeper.node_info where name = $1) as "knowsNode" from pgkeeper.cluster_plan`;
 
 function sightsOfOthers({ control, nodeName }: StoppedNode): Promise<readonly ServerState[]> {
-  return Promise.all(control.nodes().flatMap((one) => (one.name === nodeName ? [] : sightOf(one))));
+  const nodes = control.nodes();
+  // A replica is not among the nodes.
+  const ownName = nodes.some(({ name }) => name === nodeName) ? nodeName : null;
+  return Promise.all(nodes.flatMap((one) => (one.name === nodeName ? [] : sightOf(one, ownName))));
 }
 
-function sightOf({ conninfo }: KnownNode): Promise<ServerState> {
+function sightOf({ conninfo }: KnownNode, ownName: string | null): Promise<ServerState> {
   const options = { applicationName: 'pgkeeper stopped', connectTimeoutMs: timeoutMs };
   return withClient(conninfo, options, async (client) => ({
     asksForStart: (await readRequests(client)).some(({ kind }) => kind === 'start'),
-    ...((await queryWithTimeout(client, sightSql, [], timeoutMs)).rows[0] as Omit<
+    ...((await queryWithTimeout(client, sightSql, [ownName], timeoutMs)).rows[0] as Omit<
       ServerState,
       'asksForStart'
     >),
-  })).catch(() => ({ asksForStart: false, isMaster: false, isPaused: false }));
+  })).catch(() => ({ knowsNode: false, asksForStart: false, isMaster: false, isPaused: false }));
 }

@@ -14,13 +14,14 @@ import { newToken } from '../../cluster/requests/node-sessions.js';
 import { awaitLocalWorker } from '../../cluster/requests/starting-workers.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import { sendRequest } from '../../postgres/reports/restart-request.js';
+import { findLaterRestore, uncheckedRestoreText } from '../../process/archive/later-restore.js';
 import { conninfoOfServer, type DataDirectory } from '../../process/data-directory.js';
 import { localPlatform } from '../../process/platform.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
-import { messageOf } from '../../text/error-text.js';
+import { maskedMessageOf, messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 
 export interface StartOptions extends ConnectionOptions {
@@ -58,6 +59,11 @@ function directoryOf(options: StartOptions): DataDirectory | null {
 }
 
 async function startLocalServer(path: string): Promise<void> {
+  const restore = await findLaterRestore(path).catch((error: unknown) => {
+    printStderr(`warning: ${uncheckedRestoreText(maskedMessageOf(error))}`);
+    return null;
+  });
+  if (restore !== null) throw refused(`${restore.problem}; nothing was started`, restore.hints);
   if (!(await awaitLocalWorker(path)))
     throw refused(`no worker runs for the server in ${path}`, [
       `Start the worker on each host (${howTo('start-worker', localPlatform(path))}), then run this again.`,

@@ -111,6 +111,7 @@ async function planStop(session: Session): Promise<StopPlan> {
   const names = running.map(({ voter }) => voter.name);
   const warnings = (await Promise.all(names.map((name) => refuseUnableWorker(nodes, name)))).flat();
   const master = isMaster ? registry.master : null;
+  if (master !== null) warnings.push(...(await archiveWarnings(nodes, master)));
   return {
     master,
     others: names.filter((name) => name !== master),
@@ -138,6 +139,18 @@ async function logins(
     }
   }
   return new Nodes(conninfos);
+}
+
+const failingArchiveSql = `select from pg_stat_archiver
+  where current_setting('archive_mode') <> 'off' and last_failed_time > coalesce(last_archived_time, '-infinity')`;
+
+async function archiveWarnings(nodes: Nodes, master: string): Promise<readonly string[]> {
+  const { rows } = await nodes.on(master, (client) =>
+    queryWithTimeout(client, failingArchiveSql, [], answerWithinMs),
+  );
+  return rows.length === 0
+    ? []
+    : [`${master} cannot archive, so a restore would lack its last commits; see pgkeeper check`];
 }
 
 /** Returns the worker's warnings about the next start. */

@@ -8,6 +8,7 @@ import { workerRuns } from '../../process/single-worker.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { Refusals } from '../../terminal/refusals.js';
 import { howTo } from '../../text/platform-advice.js';
+import { endIdleWorker, isStoppedNode } from '../node/idle-worker.js';
 import { isRunning } from '../node/local-server.js';
 import type { CloneSource } from '../standby/source.js';
 import { type CloneTarget, claimTarget, refuseFullDisk } from '../standby/target.js';
@@ -21,10 +22,17 @@ export async function claimForCopy(
 ): Promise<readonly string[]> {
   const { dataDirectory, isEmpty, systemIdentifier } = target;
   if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
-  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
-    throw refused(`a worker runs on ${dataDirectory}`, [
-      `Stop it first: ${howTo('stop-worker', localPlatform(dataDirectory))}.`,
-    ]);
+  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory))) {
+    // After a restore, the old nodes have the system identifier of the new master.
+    const isOldNode = systemIdentifier === origin.systemIdentifier && isStoppedNode(dataDirectory);
+    if (!isOldNode || options.force !== true)
+      throw refused(`a worker runs on ${dataDirectory}`, [
+        `Stop it first: ${howTo('stop-worker', localPlatform(dataDirectory))}.`,
+      ]);
+    if (options.dryRun === true || found.count > 0)
+      return ['the worker of the stopped node will be stopped first'];
+    await endIdleWorker(dataDirectory);
+  }
   if (isEmpty) return [];
   if (
     systemIdentifier !== null &&

@@ -7,6 +7,7 @@ import { parseTarget } from '../../postgres/client/connect.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { localConninfo } from '../../process/data-directory.js';
 import { moveEntry } from '../../process/files/durable.js';
+import { workerRuns } from '../../process/single-worker.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { askYesNo } from '../../terminal/confirmation.js';
@@ -20,6 +21,7 @@ import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { joinCommands } from '../init/join-commands.js';
 import { firstConninfo } from '../init/preparation.js';
 import { report } from '../init/report.js';
+import { endIdleWorker } from '../node/idle-worker.js';
 import { directoryAt, isRunning, type LocalServer, startServer, stopServer } from '../node/local-server.js';
 import {
   installSteps,
@@ -30,6 +32,7 @@ import {
 } from '../node/node-steps.js';
 import { planServices } from '../units/services.js';
 import { configureNode, conninfoOf } from './configuration.js';
+import { Continuation } from './continuation.js';
 import { foreignServerLines, type ShownServer, shownServers } from './foreign-servers.js';
 import { type TurnedOff, turnedOff, turnedOffLines } from './isolation.js';
 import { newAsideOf } from './leftovers.js';
@@ -44,6 +47,8 @@ export interface RestoredNode {
   server: LocalServer;
   conninfo: string;
   notes: readonly string[];
+  /** The settings that are on again. */
+  on: readonly string[];
   off: readonly TurnedOff[];
   foreignServers: readonly ShownServer[];
   warnings: readonly string[];
@@ -85,6 +90,7 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
       lastCommit: node.restored?.lastCommit ?? null,
       timeline: node.restored?.timeline ?? null,
       endLsn: node.restored?.endLsn ?? null,
+      turnedOn: node.on,
       turnedOff: node.off,
       foreignServers: node.foreignServers,
       warnings: node.warnings,
@@ -111,6 +117,7 @@ export function planRestore(
     server: ready.server,
     conninfo: expected,
     notes: [],
+    on: [],
     off: [],
     foreignServers: [],
     warnings: [],
@@ -123,6 +130,11 @@ export function planRestore(
   // The units depend on the backup: on its version, and on its tablespaces.
   const withFinalUnits = (stepsOf: (server: LocalServer) => readonly Step[]): readonly Step[] =>
     stepsOf(ready.server).map(({ text }, i) => ({ text, run: () => stepsOf(node.server)[i]?.run() }));
+  const restored = (): Restored => {
+    if (node.restored === null) throw new Error('the backup is not restored');
+    return node.restored;
+  };
+  const continuation = new Continuation(ready, options, restored);
   const aside = newAsideOf(dataDirectory);
   const moves = ready.replaces === null ? '' : `move the ${ready.replaces} server to ${aside}, `;
   const restoreStep = {
@@ -132,10 +144,12 @@ export function planRestore(
     },
   };
   const steps = [
-    ...(earlier === null ? [restoreStep] : []),
+    ...(ready.fileSteps ?? []),
+    ...(earlier === null ? [...continuation.beforeRestore, restoreStep] : []),
+    ...continuation.afterRestore,
     {
       text: `configure ${configFile} for port ${port}; the role ${workerRole} may connect from ${place.networks.join(', ')}, with the password in ${passfile}`,
-      run: () => configure(ready, options, node),
+      run: () => configure(ready, options, node, restored(), continuation),
     },
     ...withFinalUnits(installSteps),
     {
@@ -155,6 +169,7 @@ export function planRestore(
       },
     },
     ...replicationHostSteps(options, asWorker),
+    ...continuation.afterRegistration,
   ];
   // From then on the directory is a node like any other, and no later run may take it for a new restore.
   const last = (step: Step): Step => ({
@@ -185,6 +200,9 @@ async function replace(ready: PreparedRestore, aside: string): Promise<Restored>
   const { dataDirectory } = server;
   const old = { ...server, binDirectory: lastBinDirectory(dataDirectory) ?? server.binDirectory };
   const unit = replaces === 'unused' ? await stopServer(old) : null;
+  const restartWorker = (await workerRuns(dataDirectory)) ? await endIdleWorker(dataDirectory) : null;
+  if (isRunning(dataDirectory))
+    throw refused(`the server in ${dataDirectory} has been started meanwhile`, ['Stop it first.']);
   moveEntry(dataDirectory, aside);
   try {
     const restored = await restore(ready);
@@ -193,6 +211,9 @@ async function replace(ready: PreparedRestore, aside: string): Promise<Restored>
   } catch (error) {
     if (!existsSync(dataDirectory) || readdirSync(dataDirectory).length === 0) {
       moveEntry(aside, dataDirectory);
+      await restartWorker?.().catch((cause: unknown) =>
+        printStderr(`warning: the old worker does not start: ${messageOf(cause)}`),
+      );
       if (replaces === 'unused')
         await startServer(old, unit).catch((cause: unknown) =>
           printStderr(`warning: the old server does not start: ${messageOf(cause)}`),
@@ -202,9 +223,13 @@ async function replace(ready: PreparedRestore, aside: string): Promise<Restored>
   }
 }
 
-async function configure(ready: PreparedRestore, options: BackupOptions, node: RestoredNode): Promise<void> {
-  const { restored } = node;
-  if (restored === null) throw new Error('the backup is not restored');
+async function configure(
+  ready: PreparedRestore,
+  options: BackupOptions,
+  node: RestoredNode,
+  restored: Restored,
+  continuation: Continuation,
+): Promise<void> {
   const { dataDirectory } = ready.server;
   const { binDirectory } = restored;
   const notes = isRunning(dataDirectory) ? [] : await configureNode(ready, restored, options);
@@ -213,19 +238,20 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
   node.server = { ...ready.server, binDirectory, services };
   node.conninfo = conninfoOf(ready, restored);
   node.notes = [...restored.notes, ...notes];
-  const former = Object.fromEntries(
-    Object.entries(restored.former).filter(([name]) => !(name in ready.chosen)),
-  );
+  const { returning, warnings } = await continuation.prepareStart();
+  node.on = Object.keys({ ...returning.atStart, ...returning.later });
   const socketFolder = parseTarget(localConninfo(directoryAt(dataDirectory))).host;
   const addresses = { conninfo: node.conninfo, socketFolder, port: ready.port };
   // Only `run` sets this option, and `backup setup` is for hosts.
   const setupDirectory = options.forwarded === true ? null : dataDirectory;
   const config =
     setupDirectory === null ? null : readableHostConfig(ready.configFile, ready.request.login.owner);
-  node.off = turnedOff(former, restored.subscriptions, addresses, setupDirectory, config).map((one) => ({
-    ...one,
-    command: one.command === null ? null : maskConninfo(one.command),
-  }));
+  node.off = turnedOff(returning.off, restored.subscriptions, addresses, setupDirectory, config).map(
+    (one) => ({
+      ...one,
+      command: one.command === null ? null : maskConninfo(one.command),
+    }),
+  );
   node.foreignServers = shownServers(restored.foreignServers ?? [], addresses);
   const hosts = [ready.place.host, ...ready.place.addresses];
   const replaced = (restored.oldReplicas ?? []).filter(
@@ -236,6 +262,7 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
   node.warnings = [
     ...(restored.warnings ?? []),
     ...(restored.doubts ?? []),
+    ...warnings,
     ...(isZoneStrict ? [strictAfterNewStart(options.name)] : []),
     ...replaced.map(
       ({ name }) =>
@@ -247,6 +274,7 @@ async function configure(ready: PreparedRestore, options: BackupOptions, node: R
 export function reportRestore({
   restored,
   notes,
+  on,
   off,
   warnings,
   foreignServers,
@@ -257,6 +285,7 @@ export function reportRestore({
   printStderr(`\nThe backup is recovered, on timeline ${restored?.timeline}. ${commit}.`);
   for (const warning of warnings) printStderr(`warning: ${warning}`);
   for (const note of notes) printStderr(`note: ${note}`);
+  if (on.length > 0) printStderr(`These settings are on: ${on.join(', ')}.`);
   if (off.length > 0)
     printStderr(
       '\nThese are off, so that nothing reaches the old cluster. Once the worker runs, each command turns one on:',

@@ -25,6 +25,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   'scheduled backups': keeper('backup_command'),
   'restore tests': keeper('restore_test_every'),
   'the HTTP listener': keeper('http_listen'),
+  host_setup: keeper('host_setup'),
   'waiting for the old standbys': ['synchronous_standby_names', 'synchronized_standby_slots'],
   primary_conninfo: ['primary_conninfo'],
 };
@@ -72,7 +73,7 @@ export interface Subscription {
 export interface TurnedOff {
   readonly what: string;
   readonly settings: readonly string[];
-  /** The shell command that turns it on. Null if pgkeeper does that by itself. */
+  /** The shell command that turns it on. Null if pgkeeper does that by itself, or if a copy must not get the old value. */
   readonly command: string | null;
   readonly advice: string | null;
   /** For archiving: the command that goes on in the old archive instead. */
@@ -96,6 +97,7 @@ const advice: Readonly<Record<string, string>> = {
   'the jobs of pg_cron': 'First check nodename and nodeport in cron.job.',
   clone_command: 'It must restore a backup that was taken from this cluster.',
   'the HTTP listener': 'Its port must be free on this host.',
+  host_setup: 'So join sets up neither a pool nor backups on a new host.',
   'waiting for the old standbys': 'Use the names of the new nodes. With auto_sync, none are needed.',
   primary_conninfo: 'The worker writes a new one when this node becomes a standby.',
 };
@@ -194,7 +196,7 @@ export function turnedOff(
       {
         what,
         settings,
-        command: what === 'primary_conninfo' ? null : commandOf(false),
+        command: ['primary_conninfo', 'host_setup'].includes(what) ? null : commandOf(false),
         ...(isArchive ? { reuseCommand: commandOf(true) } : {}),
         advice: `${advice[what] ?? ''}${old}${secrets.join('')}`.trim() || null,
       },

@@ -9,7 +9,11 @@ import { resolveDataPath } from '../../process/data-directory.js';
 import { systemInstallations } from '../../process/find-postgres.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
+import { hostSetupSetting, parseHostSetup } from '../../settings/host-setup.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { reuseFlag } from '../backup/decision.js';
+import type { RepositoryFlags } from '../backup/s3-options.js';
+import { cloneCommand, usesHostConfig } from '../backup/settings.js';
 import { listenAddressesFor } from '../host/address.js';
 import { refuseMissingDblink } from '../host/contrib.js';
 import { refuseForeignFile } from '../host/foreign-file.js';
@@ -25,6 +29,7 @@ import {
   validateNewPassword,
   workerRole,
 } from '../host/password.js';
+import type { Step } from '../host/plan.js';
 import { refuseBadSettings } from '../host/server-settings.js';
 import { isUnused } from '../host/unused-server.js';
 import {
@@ -38,16 +43,23 @@ import {
   settingsOfFlags,
 } from '../init/preparation.js';
 import { refuseHarmfulValues } from '../init/validate.js';
+import { isStoppedNode } from '../node/idle-worker.js';
 import { directoryAt, isRunning, type LocalServer } from '../node/local-server.js';
+import { type PoolPlan, planNodePool } from '../proxy/node-pool.js';
 import { type CloneTarget, cloneTarget, formerNodesPort, programsFor } from '../standby/target.js';
 import { planServices } from '../units/services.js';
 import { earlierAsidesOf, hasNoData } from './leftovers.js';
+import { clusterOfData, refuseOldNodes } from './old-nodes.js';
 import { otherRestores } from './other-restores.js';
+import { planRepositoryFile } from './repository-file.js';
 import { debianMajor, keyOf, type Restored, type RestoreRequest, readRestored } from './restore.js';
 import { firstTargetFlag, parseTargetOptions, type TargetOptions } from './target-options.js';
 
-export interface BackupOptions extends InitOptions, TargetOptions {
-  readonly fromBackup?: string;
+export interface BackupOptions extends InitOptions, TargetOptions, RepositoryFlags {
+  /** True without a command, for pgBackRest's usual restore. */
+  readonly fromBackup?: string | true;
+  readonly reuseRepository?: boolean;
+  readonly pooler?: boolean;
   readonly force?: boolean;
   readonly acceptDataLoss?: boolean;
 }
@@ -65,19 +77,28 @@ export interface PreparedRestore {
   readonly earlier: Restored | null;
   /** The server that the directory holds, and that is to be moved aside. */
   readonly replaces: 'unused' | 'stopped' | null;
+  /** The ports of this node and of the server that it replaces. */
+  readonly ownPorts: readonly number[];
+  /** They write pgBackRest's file. Null without --repository. */
+  readonly fileSteps: readonly Step[] | null;
+  /** Null without --pooler. */
+  readonly pool: PoolPlan | null;
   readonly notes: readonly string[];
 }
 
 export async function prepareRestore(options: BackupOptions): Promise<PreparedRestore> {
-  const { fromBackup: command, name: nodeName, dbname } = options;
+  const { fromBackup, name: nodeName, dbname } = options;
+  const command = fromBackup === true ? cloneCommand : fromBackup;
+  const continues = options.reuseRepository === true;
   const acceptsLoss = options.acceptDataLoss === true;
-  const other = firstTargetFlag(options) ?? '--accept-data-loss';
+  const other = firstTargetFlag(options) ?? (continues ? reuseFlag : '--accept-data-loss');
   if (command === undefined)
     throw wrongUsage(`${options.force === true ? '--force' : other} needs --from-backup`);
   if (command.trim() === '')
     throw wrongUsage('--from-backup: give a shell command that restores a backup into %d');
   const wanted = parseTargetOptions(options);
   const { settings: given, timeoutMs, port: givenPort } = nodeRequestOf(options);
+  if (!continues && options.repository !== undefined) refuseWritingSettings(given);
   const dataDirectory = resolveDataPath(resolve(options.dataDirectory));
   const managerNotes = await refuseOtherManagers(dataDirectory, options);
   const owner = ownerFor(dataDirectory);
@@ -90,7 +111,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   };
   if (target.configFile !== null) refuseForeignFile(target.configFile, owner.uid);
   const record = readRestored(dataDirectory);
-  const earlier = record?.key === keyOf({ command, wanted, nodeName }) ? record : null;
+  const earlier = record?.key === keyOf({ command, wanted, nodeName, continues }) ? record : null;
   const replaces = earlier === null ? await serverInTheWay(options, target, owner) : null;
   const place = await locateServer(options, null);
   const ownPort = Number(
@@ -124,6 +145,12 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   const services = options.service
     ? await planServices({ dataDirectory, configFile, binDirectory }, owner, options)
     : null;
+  const ownPorts = replaces === 'unused' ? [port, ownPort] : [port];
+  if (continues && replaces === 'stopped')
+    await refuseOldNodes([clusterOfData(dataDirectory, owner)], { owner, ports: ownPorts });
+  const host = { dataDirectory, serverConfig: configFile, owner };
+  const fileSteps = await planRepositoryFile(options, host, continues);
+  const pool = options.pooler === true ? await planPool(options, owner, place) : null;
   const login = { owner, username: options.username, dbname };
   return {
     request: {
@@ -131,6 +158,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
       wanted: { ...wanted, ...otherRestores(options.forwarded === true, services) },
       acceptsLoss,
       nodeName,
+      continues,
       target,
       login,
       binDirectory: asked,
@@ -138,10 +166,11 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
       ...secret,
     },
     server: { dataDirectory, binDirectory, services, timeoutMs },
-    ...{ configFile, place, port, chosen, earlier, replaces },
+    ...{ configFile, place, port, chosen, earlier, replaces, ownPorts, fileSteps, pool },
     notes: [
       ...managerNotes,
       ...(services?.notes ?? []),
+      ...(pool?.notes ?? []),
       ...riskWarnings(lasting),
       ...earlierAsidesOf(dataDirectory).map(
         (place) => `an earlier restore has moved a server to ${place}; it stays there`,
@@ -150,14 +179,42 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   };
 }
 
+function refuseWritingSettings(given: SettingValues): void {
+  const writes = {
+    archive_command: usesHostConfig(given['archive_command']),
+    'pg_keeper.backup_command': /\bpgbackrest\b(?!.*--(config|repo\d*-path))/.test(
+      given['pg_keeper.backup_command'] ?? '',
+    ),
+    [hostSetupSetting]: parseHostSetup(given[hostSetupSetting] ?? '').parts.includes('backups'),
+  };
+  const [name] = Object.entries(writes).find(([, isWriting]) => isWriting) ?? [];
+  if (name !== undefined)
+    throw wrongUsage(`--set ${name} would write to the repository, which is only read without ${reuseFlag}`, [
+      `If the old cluster is gone for good, add ${reuseFlag}. Give a copy an empty repository afterwards, with pgkeeper backup setup.`,
+    ]);
+}
+
+function planPool(
+  { service, timeout }: BackupOptions,
+  owner: ServerOwner,
+  { host }: ServerLocation,
+): Promise<PoolPlan> {
+  if (!service) throw wrongUsage('--pooler installs services, so it cannot be used with --no-service');
+  return planNodePool({ owner, host, timeout, master: null, clientNetworks: [] });
+}
+
 async function serverInTheWay(
   options: BackupOptions,
   { dataDirectory }: CloneTarget,
   owner: ServerOwner,
 ): Promise<PreparedRestore['replaces']> {
   const other = 'Give an empty or new directory with -D.';
-  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
-    throw refused(`${dataDirectory} is in use: a worker or another pgkeeper command runs there`, [other]);
+  const mayEndWorker = options.reuseRepository === true && isStoppedNode(dataDirectory);
+  if (!mayEndWorker && existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory)))
+    throw refused(`${dataDirectory} is in use: a worker or another pgkeeper command runs there`, [
+      other,
+      `To take this node's cluster back in time, run pgkeeper stop first, and give ${reuseFlag} and --force.`,
+    ]);
   if (hasNoData(dataDirectory)) return null;
   if (!existsSync(join(dataDirectory, 'PG_VERSION')))
     throw refused(`${dataDirectory} is not empty, and is not a PostgreSQL data directory`, [other]);

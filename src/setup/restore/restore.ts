@@ -58,6 +58,8 @@ export interface RestoreRequest {
   /** A recovery that has missed WAL of the archive is kept. */
   readonly acceptsLoss: boolean;
   readonly nodeName: string;
+  /** --reuse-repository. A run without it must never go on with a server that archives. */
+  readonly continues?: boolean;
   /** `entries` are those of a configuration outside the data directory. */
   readonly target: CloneTarget;
   readonly login: Login;
@@ -89,10 +91,11 @@ export function keyOf({
   command,
   wanted: { target, label, timeline },
   nodeName,
-}: Pick<RestoreRequest, 'command' | 'nodeName'> & {
+  continues,
+}: Pick<RestoreRequest, 'command' | 'nodeName' | 'continues'> & {
   readonly wanted: Pick<SourceRequest, 'target' | 'label' | 'timeline'>;
 }): string {
-  const more = [label, timeline].filter((one) => one !== null);
+  const more = [label, timeline, continues || null].filter((one) => one !== null);
   return createHash('sha256')
     .update(
       JSON.stringify([command, target?.kind === 'time' ? target.value : target?.text, nodeName, ...more]),

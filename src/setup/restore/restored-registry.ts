@@ -2,10 +2,11 @@
 
 import type pg from 'pg';
 import { type Session, withSession } from '../../cluster/connection/session.js';
-import { parseConninfo } from '../../core/formats/conninfo.js';
+import { parseConninfo, withKeywords } from '../../core/formats/conninfo.js';
 import { canReadSettings, readStoredSettings } from '../../postgres/registry/cluster-settings.js';
 import { canReadHba, readStoredRules } from '../../postgres/registry/hba.js';
 import { installedSchema } from '../../postgres/registry/schema-version.js';
+import type { KnownNode } from '../../process/known-nodes.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import type { SetLine } from '../../settings/cluster/set-file.js';
 import type { SharedRules } from '../../settings/hba/shared-block.js';
@@ -29,8 +30,10 @@ export interface RestoredRegistry {
   /** A record of release 0.4.0 lacks this and `oldReplicas`. */
   readonly foreignServers?: readonly ForeignServer[];
   readonly oldReplicas?: readonly OldReplica[];
-  /** A record of release 0.8.0 lacks this. */
+  /** A record of release 0.8.0 lacks this and `oldAddresses`. */
   readonly oldNodes?: readonly OldNode[];
+  /** The same nodes, with their conninfos. Those have no password. */
+  readonly oldAddresses?: readonly KnownNode[];
   readonly hasChecksums: boolean;
   readonly notes: readonly string[];
 }
@@ -55,7 +58,7 @@ export async function resetRegistry(
   const found: string[] = [];
   const foreignServers: ForeignServer[] = [];
   const oldReplicas: OldReplica[] = [];
-  const oldNodes: OldNode[] = [];
+  const oldNodes: (OldNode & KnownNode)[] = [];
   const lost: string[] = [];
   for (const name of databases)
     await withSession(conninfoOf(name), async ({ client }) => {
@@ -101,7 +104,12 @@ export async function resetRegistry(
       subscriptions,
       foreignServers,
       oldReplicas,
-      oldNodes,
+      oldNodes: oldNodes.map(({ name, zone }) => ({ name, zone })),
+      oldAddresses: oldNodes.flatMap(({ name, conninfo }) =>
+        parseConninfo(conninfo).kind === 'problem'
+          ? []
+          : { name, conninfo: withKeywords(conninfo, { password: null, sslpassword: null }) },
+      ),
       notes,
       hasChecksums: settings['data_checksums']?.setting === 'on',
     };
@@ -158,7 +166,7 @@ const resets: Readonly<Record<string, string>> = {
 async function removeMembers(
   client: pg.Client,
   lost: string[],
-  nodes: OldNode[],
+  nodes: (OldNode & KnownNode)[],
 ): Promise<readonly OldReplica[] | null> {
   // The owner of a database can create that schema. This superuser's session must not run its functions.
   const { rows } = await client.query<{ name: string }>(
@@ -179,8 +187,8 @@ async function removeMembers(
   const zone = rows.some(({ name }) => name === 'zones')
     ? '(select zone from pgkeeper.zones z where z.name = n.name)'
     : 'null';
-  const nodesSql = `select name, ${zone} as zone from pgkeeper.node_info n order by seqno`;
-  nodes.push(...(await client.query<OldNode>(nodesSql)).rows);
+  const nodesSql = `select name, conninfo, ${zone} as zone from pgkeeper.node_info n order by seqno`;
+  nodes.push(...(await client.query<OldNode & KnownNode>(nodesSql)).rows);
   const replicas = rows.some(({ name }) => name === 'replica_info')
     ? (
         await client.query<{ name: string; conninfo: string }>(

@@ -1,0 +1,53 @@
+/**
+ * Reads the list of nodes out of the newest backup in pgBackRest's repository, without a restore. That list also has
+ * the nodes that joined after an earlier target.
+ */
+import { findPgBackRest, optionOf, repositoryCall } from '../../process/archive/pgbackrest-call.js';
+import { Repository } from '../../process/archive/repository.js';
+import type { KnownNode } from '../../process/known-nodes.js';
+import { shellWord } from '../../text/shell-word.js';
+import { type BackupCommand, environmentOf, withValues } from './backup-command.js';
+
+export interface BackupNodes {
+  readonly systemIdentifier: string;
+  readonly nodes: readonly KnownNode[];
+}
+
+/** By the ending that pgBackRest's compress-type gives a file. */
+const decompressors: Readonly<Record<string, string>> = {
+  '': 'cat',
+  '.gz': 'gzip -dc',
+  '.bz2': 'bzip2 -dc',
+  '.lz4': 'lz4 -dc',
+  '.zst': 'zstd -dc',
+};
+
+/** Null for another tool. There are no nodes if pgBackRest has put the file into a bundle. `folder` must exist. */
+export async function readBackupNodes(command: BackupCommand, folder: string): Promise<BackupNodes | null> {
+  const call = findPgBackRest(withValues(command, folder).replaceAll('%', '%%'), 'restore');
+  if (call === null) return null;
+  const repository = new Repository(repositoryCall(call), folder, {
+    environment: environmentOf(command, folder),
+  });
+  const backups = await repository.backups(null, Number(optionOf(call, 'repo')) || null);
+  const newest = backups.at(-1);
+  if (newest === undefined) return null;
+  const { systemIdentifier } = newest;
+  // A later backup of a set has only the files that have changed.
+  const set = backups.filter(({ label }) => label.split('_')[0] === newest.label.split('_')[0]);
+  for (const { repo, archive, label } of set.toReversed()) {
+    const path = `backup/${archive.split('/')[1]}/${label}/pg_data`;
+    const names = await repository.list(repo, path);
+    for (const [ending, program] of Object.entries(decompressors)) {
+      const name = `pgkeeper.nodes${ending}`;
+      if (!names.has(name)) continue;
+      const text = await repository.run(
+        `--repo=${repo}`,
+        'repo-get',
+        `${shellWord(`${path}/${name}`)} | ${program}`,
+      );
+      return { systemIdentifier, nodes: JSON.parse(/^\[.*\]$/m.exec(text)?.[0] ?? '[]') as KnownNode[] };
+    }
+  }
+  return { systemIdentifier, nodes: [] };
+}

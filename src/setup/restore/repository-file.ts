@@ -1,0 +1,57 @@
+/** Gives the host pgBackRest's file before a restore. This only reads from the repository. */
+import { dirname } from 'node:path';
+import { findDataDirectory } from '../../process/data-directory.js';
+import { refused } from '../../terminal/exit-codes.js';
+import { configVariable, readHostConfig, wholeText } from '../backup/config-file.js';
+import { stanza } from '../backup/config-text.js';
+import { isUsersConfig, planFile, refuseOtherConfig } from '../backup/decision.js';
+import { RepositoryFolder } from '../backup/folder.js';
+import { type LocalHost, placeOf, refuseOtherNodesFile } from '../backup/local-host.js';
+import { PgBackRest } from '../backup/pgbackrest.js';
+import { RemoteRepository } from '../backup/remote-repository.js';
+import { chooseRepository, readRepositoryFlags } from '../backup/repository-choice.js';
+import type { RepositoryFlags } from '../backup/s3-options.js';
+import { hostSteps } from '../backup/steps.js';
+import { isRoot, mayWrite } from '../host/owner.js';
+import type { Step } from '../host/plan.js';
+
+/** Null without the flags. With `willWrite`, a folder must also be writable. */
+export async function planRepositoryFile(
+  flags: RepositoryFlags,
+  server: Pick<LocalHost, 'dataDirectory' | 'serverConfig' | 'owner'>,
+  willWrite: boolean,
+): Promise<readonly Step[] | null> {
+  const given = readRepositoryFlags(flags);
+  if (given.repository === null && given.options.size === 0) return null;
+  const { dataDirectory, serverConfig, owner } = server;
+  const host = { ...server, directory: findDataDirectory(dataDirectory), nodeName: null };
+  const config = readHostConfig(serverConfig, owner);
+  const { repository, storage } = await chooseRepository(given, config);
+  const place = placeOf(host, repository);
+  refuseOtherConfig(config, place, given.options);
+  refuseOtherNodesFile(config, place);
+  const tool = new PgBackRest(host);
+  tool.refuseUnusable(wholeText(config));
+  const isFolder = repository.startsWith('/');
+  // Its constructor refuses a folder that the server could not archive into.
+  if (isFolder && willWrite) new RepositoryFolder(repository, owner, dataDirectory);
+  const planned = isFolder ? new Map([['repo1-path', repository]]) : storage;
+  const reader = isUsersConfig(config) ? tool : new PgBackRest(host, planned);
+  const state = await reader.readState();
+  if (state.systemIdentifier === null || !state.isUsed)
+    throw refused(`${repository} has no backup in the stanza ${stanza}; nothing was changed`, [
+      `Give the repository of the old cluster, and check its ${isFolder ? 'mount' : 'endpoint'}.`,
+    ]);
+  // With a RepositoryFolder, or with nodes in `sharing`, the steps would write probes into the repository.
+  const store = await RemoteRepository.open(repository, reader, null);
+  const recorded = await store.readRetention();
+  const file = planFile({ place, storage, config, state, nodes: null, recorded });
+  if (file.text !== null && (config.isChosen || !isRoot()) && !mayWrite(owner, dirname(config.path)))
+    throw refused(`the user ${owner.name} may not write ${config.path}`, [
+      config.isChosen ? `Correct ${configVariable} in the server's file "environment".` : 'Run this as root.',
+    ]);
+  return hostSteps({
+    ...{ host, tool, repository, store, recorded, config, file, state },
+    ...{ timeoutMs: 0, sharing: [], waitingFor: [], cluster: null, notes: [] },
+  });
+}
