@@ -47,7 +47,9 @@ export function isOtherServer(
     kind === 'protocol' ||
     kind === 'missing-database' ||
     (kind === 'auth' && /role ".*" does not exist/.test(message)) ||
-    (kind === 'auth' && isAdmitted && /no pg_hba\.conf entry.*SSL encryption/.test(message))
+    (kind === 'auth' &&
+      isAdmitted &&
+      message.split('; other attempt: ').every((one) => one.includes('no pg_hba.conf entry')))
   );
 }
 

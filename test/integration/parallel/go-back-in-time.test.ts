@@ -1,12 +1,14 @@
 /**
- * docs/go-back-in-time.md on three hosts with Debian's layout, pgBackRest and a pool. The page's commands and the
- * printed lines run in a shell. Only the paths differ, and the test does the work of systemd and scp.
+ * docs/go-back-in-time.md on three hosts with Debian's layout, pgBackRest and a pool. The page's commands run in a
+ * shell. Only the paths and the names differ, and the test does the work of systemd. The restored cluster keeps the old
+ * password, so that the old workers can log in to it.
  */
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { chownSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { hasServerProcess } from '../../../src/process/processes.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { environmentBeside } from '../../../src/process/start-configuration.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
@@ -49,6 +51,7 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
       .replaceAll('/var/lib/postgresql/17/main', host.data)
       .replaceAll('/etc/postgresql/17/main', etc(host))
       .replaceAll(etc(n1), etc(host))
+      .replaceAll('10.0.0.1', addressOf(n1))
       .replaceAll('/mnt/backups', repository);
     const child = spawn('ip', ['netns', 'exec', network.placeOf(host.name).namespace, 'sh', '-ec', local], {
       env: environment({ ...path, PGHOST: etc(host), ...variables }),
@@ -71,7 +74,10 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
   const printedLines = (start: string): readonly string[] =>
     printed.split('\n').filter((line) => line.trim().startsWith(start));
   const joinLine = ({ name }: SetupHost): string =>
-    printedLines('pgkeeper join').find((line) => line.includes(`--name ${name} `)) ?? assert.fail(printed);
+    `${page('pgkeeper join')} --name ${name} --no-service --bin-directory ${installation.binDirectory} --password-file ${folder}/old.pgpass`;
+  const initLine = (): string =>
+    `${page('--from-backup').replace(' ID ', ` ${mistake.xid} `)} --name n1 ${place('new.pgpass')} --password-file ${folder}/old.pgpass`;
+  const isUp = (host: SetupHost): boolean => hasServerProcess(host.data);
   const startWorker = (host: SetupHost): void =>
     host.startWorker(program, { ...environmentBeside(join(etc(host), 'postgresql.conf')), ...path });
   const pgCtl = (host: SetupHost, action: string): Promise<string> =>
@@ -164,7 +170,7 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
     const pool = `pgkeeper proxy-config --out ${proxy.folder} --pooler --bind ${addressOf(n1)} --apply`;
     await run(
       n1,
-      `pgkeeper set pg_keeper.event_mode=pager pg_keeper.event_command='echo "$PGKEEPER_EVENT" >> ${pages}'
+      `pgkeeper set pg_keeper.event_mode=pager pg_keeper.fencing_command=true pg_keeper.event_command='echo "$PGKEEPER_EVENT" >> ${pages}'
       pgkeeper hba --file ${folder}/rules.conf; ${pool}`,
     );
     await Promise.all([proxy.startHaproxy('haproxy-13'), proxy.startPool()]);
@@ -182,33 +188,48 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
     await throughPool('insert into orders values (4, 40)');
   });
 
-  step('the old nodes stop, and the archive has all WAL', async () => {
+  step('the cluster stops, and the archive has all WAL', async () => {
     const [{ segment }] = await n1.query('select pg_walfile_name(pg_current_wal_lsn()) as segment');
-    await run(n2, page('pgkeeper stop'));
-    assert.equal(await run(n1, page('*.ready')), '');
+    assert.doesNotMatch(await run(n2, page('pgkeeper stop')), /cannot archive/);
     assert.notEqual(await run(n1, `find /mnt/backups/archive -name '${segment}-*'`), '');
-    for (const host of [n1, n2]) await stopWorker(host);
+  });
+
+  step('init leaves the stopped node alone without the flag, and while another node runs', async () => {
+    const refuses = async (line: string, pattern: RegExp): Promise<void> => {
+      const { code, err } = await shell(n1, line);
+      assert.deepEqual([code, n1.workerRuns], [4, true], err);
+      assert.match(err, pattern);
+    };
+    await refuses(initLine().replace(' --reuse-repository', ''), /is in use/);
+    await stopWorker(n3);
+    await pgCtl(n3, 'start');
+    await refuses(initLine(), /an old node answers.*n3 at \S+: its server runs/s);
+    await pgCtl(n3, 'stop');
+    startWorker(n3);
+    await run(n1, `${initLine()} --dry-run`);
+    assert.ok(n1.workerRuns);
   });
 
   step('the first node goes back, and archives again', async () => {
-    const init = page('--from-backup').replace(
-      '--before-xid ID',
-      `--before-xid ${mistake.xid} ${place('new.pgpass')}`,
-    );
-    printed = await run(n1, init);
-    assert.deepEqual(await pricesOn(n1), [10, 20]);
-    startWorker(n1);
-    // With a unit, init waits for this.
-    await until(
-      'the worker is ready',
-      async () => (await n1.query('select pgkeeper.vote_holder() as name'))[0].name,
-    );
     write(hold, '');
-    await run(n1, page('--reuse-repository'));
+    printed = await run(n1, initLine());
+    assert.deepEqual(await pricesOn(n1), [10, 20]);
+    assert.match(printed, /00000002\w+ has reached /);
+    assert.ok(!n1.workerRuns);
+    startWorker(n1);
     await until('a backup runs', () => existsSync(`${hold}.seen`), 90_000);
   });
 
-  step('a printed line leaves an old node alone while its worker or its server runs', async () => {
+  step('the old nodes stay down beside the new master, after pgkeeper start and after a boot', async () => {
+    assert.deepEqual([n2, n3].map(isUp), [false, false]);
+    const { code, err } = await shell(n2, `pgkeeper start -D ${etc(n2)}`);
+    assert.equal(code, 4, err);
+    assert.match(err, /a restored cluster has continued its repository, on timeline 2/);
+    await pgCtl(n2, 'start');
+    await until('the worker stops it', () => /the server stays down/.test(n2.workerLog) && !isUp(n2), 30_000);
+  });
+
+  step('join leaves an old node alone in a dry run, without --force, and while its server runs', async () => {
     const files = (): string =>
       ['postgresql.conf', 'pg_hba.conf'].map((name) => readFileSync(join(etc(n3), name))).join();
     const before = files();
@@ -217,13 +238,13 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
       assert.deepEqual([code, files()], [4, before], err);
       assert.match(err, pattern);
     };
-    await refuses(joinLine(n3), /a worker runs on/);
+    await run(n3, `${joinLine(n3)} --dry-run`);
+    await refuses(joinLine(n3).replace(' --force', ''), /node n3 of another cluster.*add --force/s);
     await stopWorker(n3);
     await pgCtl(n3, 'start');
     await refuses(joinLine(n3), /running server of the node n3 of another cluster/);
     assert.deepEqual(await pricesOn(n3), [0, 0, 30, 40]);
     await pgCtl(n3, 'stop');
-    await refuses(joinLine(n3).replace(' --force', ''), /node n3 of another cluster.*add --force/s);
   });
 
   step('the old hosts join while the first new backup runs, and keep their old data', async () => {
@@ -232,11 +253,12 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
       assert.match(said, /would restore .*abandoned timeline; copying the master directly/);
       assert.doesNotMatch(said, /running clone_command|still lacks|not taken over/);
       assert.ok(existsSync(join(/the old data is in (.*);/.exec(said)?.[1] ?? '', 'PG_VERSION')), said);
+      assert.ok(!host.workerRuns);
       startWorker(host);
       assert.deepEqual(await pricesOn(host), [10, 20]);
     }
     await untilWhole();
-    const settings = `select current_setting('work_mem') as memory, current_setting('pg_keeper.event_command') as hook`;
+    const settings = `select current_setting('work_mem') as memory, current_setting('pg_keeper.fencing_command') as hook`;
     for (const host of hosts)
       assert.deepEqual(await host.query(settings), [{ memory: '4MB', hook: '' }], host.name);
   });
@@ -267,13 +289,14 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
     }
   });
 
-  step('the printed lines bring the pool and the alert back', async () => {
+  step('the pool, the backups and the alert work again', async () => {
     rmSync(hold);
-    for (const line of printedLines('pgkeeper set')) await run(n1, line);
     await throughPool('insert into orders values (5, 50)');
+    // This pool is not one of host_setup, so it stays unregistered until its line is run.
+    await run(n1, printedLines('pgkeeper set pg_keeper.pgbouncer')[0] ?? assert.fail(printed));
     await run(n1, 'pgkeeper backup now');
     write(pages, '');
-    await run(n2, page('pgkeeper test-page'));
+    await run(n2, 'pgkeeper check; pgkeeper test-page');
     assert.match(readFileOrEmpty(pages), /^(.+\n){3}/);
   });
 
