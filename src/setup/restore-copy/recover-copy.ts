@@ -100,11 +100,14 @@ export async function recoverCopy(work: CopyWork, stopBefore?: Lsn): Promise<Rec
       moment: momentOf(isNow ? implied : asked),
     };
   } catch (error) {
-    if (!(error instanceof StopEarlier)) throw error;
-    printStderr(error.message);
+    const later = request.label === null ? source.chooser.laterBackupOf(error) : null;
+    const again = error instanceof StopEarlier ? error : later;
+    if (again === null) throw error;
+    printStderr(again.message);
+    if (later !== null) source.chooser.useBackup(later.previous);
     for (const path of [folder, tablespacesOf(copy)]) await removeEntryAsync(path);
     makeFolders(copy);
-    return recoverCopy(work, error.lsn);
+    return recoverCopy(work, again instanceof StopEarlier ? again.lsn : undefined);
   }
 }
 

@@ -7,8 +7,8 @@ import type { RecoveryTarget } from './recovery-target.js';
 export class LaterBackup extends Error {
   readonly previous: string;
 
-  constructor(previous: string) {
-    super(`that backup began after the target transaction; going back to ${previous}`);
+  constructor(previous: string, why = 'that backup began after the target transaction') {
+    super(`${why}; going back to ${previous}`);
     this.previous = previous;
   }
 }

@@ -25,6 +25,9 @@ export class UnusableBackup extends CommandFailure {
   }
 }
 
+/** No backup shows its restore points, so only the recovery finds out that one may be earlier. */
+export class MissedRestorePoint extends UnusableBackup {}
+
 export const olderBackupHint =
   'Let the command restore an older backup. pgBackRest chooses one by --type=time --target=%t, or by --set=LABEL.';
 
@@ -76,8 +79,10 @@ export function recoveryFailure(
     : [
         "The backup has no restore_command, so no archive was read. Give one with --set restore_command='...'.",
       ];
-  if (has(/^FATAL: {2}requested recovery stop point is before consistent/))
-    return targetBeforeBackup(target, begun);
+  if (has(/^FATAL: {2}requested recovery stop point is before consistent/)) {
+    const failure = targetBeforeBackup(target, begun);
+    return kind === 'name' ? new MissedRestorePoint(failure.message, failure.hints) : failure;
+  }
   if (hasEndedEarly(log)) {
     if (!hasArchive) return failed(`${target} cannot be reached without an archive`, ...archive);
     const last = lastCommitIn(log);
@@ -90,7 +95,7 @@ export function recoveryFailure(
         'To keep what can be recovered, leave out the target, and add --accept-data-loss.',
       );
     if (kind === 'xid' || kind === 'name')
-      return new UnusableBackup(
+      return new (kind === 'name' ? MissedRestorePoint : UnusableBackup)(
         `${target} is past the end of the archive, or before the backup of ${begun}: ${end}`,
         [
           ...(kind === 'xid'

@@ -1,18 +1,17 @@
 /** Gives the host pgBackRest's file before a restore. This only reads from the repository. */
-import { dirname } from 'node:path';
 import { findDataDirectory } from '../../process/data-directory.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { configVariable, readHostConfig, wholeText } from '../backup/config-file.js';
+import { readHostConfig, wholeText } from '../backup/config-file.js';
 import { stanza } from '../backup/config-text.js';
 import { isUsersConfig, planFile, refuseOtherConfig } from '../backup/decision.js';
 import { RepositoryFolder } from '../backup/folder.js';
 import { type LocalHost, placeOf, refuseOtherNodesFile } from '../backup/local-host.js';
+import { refuseUnwritableFile } from '../backup/open-repository.js';
 import { PgBackRest } from '../backup/pgbackrest.js';
 import { RemoteRepository } from '../backup/remote-repository.js';
 import { chooseRepository, readRepositoryFlags } from '../backup/repository-choice.js';
 import type { RepositoryFlags } from '../backup/s3-options.js';
 import { hostSteps } from '../backup/steps.js';
-import { isRoot, mayWrite } from '../host/owner.js';
 import type { Step } from '../host/plan.js';
 
 /** Null without the flags. With `willWrite`, a folder must also be writable. */
@@ -46,12 +45,6 @@ export async function planRepositoryFile(
   const store = await RemoteRepository.open(repository, reader, null);
   const recorded = await store.readRetention();
   const file = planFile({ place, storage, config, state, nodes: null, recorded });
-  if (file.text !== null && (config.isChosen || !isRoot()) && !mayWrite(owner, dirname(config.path)))
-    throw refused(`the user ${owner.name} may not write ${config.path}`, [
-      config.isChosen ? `Correct ${configVariable} in the server's file "environment".` : 'Run this as root.',
-    ]);
-  return hostSteps({
-    ...{ host, tool, repository, store, recorded, config, file, state },
-    ...{ timeoutMs: 0, sharing: [], waitingFor: [], cluster: null, notes: [] },
-  });
+  refuseUnwritableFile(config, file, owner);
+  return hostSteps({ host, tool, reader, repository, store, recorded, config, file, state, sharing: [] });
 }

@@ -24,7 +24,8 @@ import { shellWord } from '../../text/shell-word.js';
 import { type BackupCommand, environmentOf, withValues } from './backup-command.js';
 import { type BackupChoice, chooseBackup } from './choose-backup.js';
 import type { Following } from './following.js';
-import { olderBackupHint, UnusableBackup } from './recovery-failure.js';
+import { LaterBackup } from './later-backup.js';
+import { MissedRestorePoint, olderBackupHint, UnusableBackup } from './recovery-failure.js';
 import type { RecoveryTarget } from './recovery-target.js';
 import type { Warnings } from './warnings.js';
 
@@ -67,7 +68,7 @@ interface Catalogue {
 }
 
 export class RestoreSource {
-  readonly #request: SourceRequest;
+  #request: SourceRequest;
   readonly #context: Context;
   #command: BackupCommand | null = null;
   #catalogue: Catalogue | null = null;
@@ -269,6 +270,22 @@ export class RestoreSource {
       ),
       adviceFor,
     };
+  }
+
+  /** For a restore point that an older backup may reach. Null for other failures, and if there is no such backup. */
+  laterBackupOf(error: unknown): LaterBackup | null {
+    const previous = this.previousLabel;
+    return error instanceof MissedRestorePoint && previous !== null
+      ? new LaterBackup(
+          previous,
+          `the restore point does not follow the backup ${this.label}, or its name is wrong`,
+        )
+      : null;
+  }
+
+  /** The next `prepare` takes this backup. */
+  useBackup(label: string): void {
+    this.#request = { ...this.#request, label };
   }
 
   /** Adds the backup's name, and the lines for older ones, to a failure that those may not have. */

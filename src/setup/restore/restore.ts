@@ -177,7 +177,9 @@ async function fill(
     { folder, signal: control.signal, warnings, systemIdentifier: null, node: null },
   );
   return fillFrom(source, request, { ...control, folder, warnings }, stopBefore).catch((error: unknown) =>
-    Promise.reject(source.explain(error)),
+    Promise.reject(
+      (request.wanted.label === null ? source.laterBackupOf(error) : null) ?? source.explain(error),
+    ),
   );
 }
 

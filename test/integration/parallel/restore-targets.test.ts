@@ -66,11 +66,11 @@ describe('the targets of restore open', { concurrency: false, skip: whyNoPgBackR
     const name = ['--target-name', "it's one"];
     await failsToOpen(
       n1,
-      name,
+      [...name, '--backup', at.newest],
       1,
       new RegExp(`${at.newest} cannot be used: .*before the backup[^]*--backup ${at.first}`),
     );
-    assert.equal(await priceIn(...name, '--backup', at.first), '1');
+    assert.equal(await priceIn(...name), '1');
   });
 
   cluster.step("the backup tool's target is honoured, or refused beside another", async () => {

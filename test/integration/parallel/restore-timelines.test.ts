@@ -89,9 +89,11 @@ describe('targets and timelines', { concurrency: false, skip: whyNoPgBackRest() 
       afterRows = await now(n1);
       await n1.pgCtl('stop');
 
-      const late = await other.restore(command, '--target-name', 'first');
-      assert.equal(late.code, 1, late.err);
-      await succeeds(other.run(argumentsOf(/To use an older backup:\n(.*)/.exec(late.err)?.[1])));
+      const late = await succeeds(other.restore(command, '--target-name', 'first'));
+      assert.match(
+        late.err,
+        /the restore point does not follow the backup \S+, or its name is wrong; going back/,
+      );
       assert.deepEqual(await other.rows(), ['a']);
       await succeeds(other.restore(command, '--target-lsn', lsn));
       assert.deepEqual(await other.rows(), ['a', 'b', 'c']);
