@@ -67,11 +67,14 @@ export class Continuation {
     const { dataDirectory } = server;
     const { owner } = request.login;
     const { pooler, service, timeout } = this.#options;
+    const { former, recorded = {} } = this.#restored();
+    const others = new Map([...settingsOfServer(dataDirectory)].filter(([name]) => !reachesOutside(name)));
+    const lost = Object.entries(this.#continues ? recorded : {}).filter(([name]) => !others.has(name));
     const returning = returningSettings(
-      this.#restored().former,
+      { ...Object.fromEntries(lost), ...former },
       { continues: this.#continues, pooler: pooler === true, hasRepository: fileSteps !== null, chosen },
       this.#continues ? optionsOf(wholeText(readHostConfig(configFile, owner))) : new Map(),
-      Object.fromEntries([...settingsOfServer(dataDirectory)].filter(([name]) => !reachesOutside(name))),
+      Object.fromEntries(others),
     );
     const { atStart, later, hasPool, usesHostFile } = returning;
     if (usesHostFile) await this.#refuseOtherRepository();
@@ -96,6 +99,7 @@ export class Continuation {
       ...(lacks('archive_command', 'archive_library')
         ? ['the backup has no archive_command, so archiving and backups are off; see pgkeeper backup setup']
         : []),
+      ...(lacks('pg_keeper.event_command') ? ['the backup has no event_command, so no alerts are sent'] : []),
     ];
     return { returning, warnings };
   }

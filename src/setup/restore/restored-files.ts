@@ -13,6 +13,7 @@ import { makeFolder } from '../../process/copy/kept-files.js';
 import { isLink } from '../../process/copy/outside-paths.js';
 import { moveEntry, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { bytesOfText } from '../../process/raw-text.js';
+import { recordedSetupSettings } from '../../process/setup-settings.js';
 import { removedByRestore } from '../../process/worker-files.js';
 import { parseSetFile, type SetLine, setFileName, unappliedRows } from '../../settings/cluster/set-file.js';
 import { backupEnding, fileText } from '../host/marked-block.js';
@@ -65,6 +66,8 @@ export function prepareFiles(folder: string): BackupConfiguration {
 export interface IsolatedFiles {
   /** The former values of the settings that are off now. */
   readonly former: SettingValues;
+  /** The other values of `recordedSetupSettings`. No file has them here. */
+  readonly recorded?: SettingValues;
   /** The lines for pgkeeper.set.conf. */
   readonly setLines: readonly SetLine[];
   readonly notes: readonly string[];
@@ -89,7 +92,11 @@ export function isolateFiles(
     name === 'restore_command' || workersOverrides.includes(name);
   const isKept = ({ name }: { readonly name: string }): boolean =>
     !later.includes(name) && !isTransient(name);
+  const recorded = Object.entries(entries.length === 0 ? recordedSetupSettings(folder) : {}).filter(
+    ([name]) => !later.includes(name),
+  );
   const inForce = [
+    ...recorded.map(([name, value]) => ({ name, value })),
     ...[...ofHost, ...entries].filter(
       ({ path, name }) => !(basename(path) === setFileName && later.includes(name)),
     ),
@@ -112,7 +119,12 @@ export function isolateFiles(
   dropMissingIncludes(join(folder, 'postgresql.conf'), folder, (path) => path);
   removeNodeFiles(folder, [...entries, ...auto, ...lines]);
   const setLines = lines.filter(({ name, value }) => !reachesOutside(name) && !isOfOldNode(name, value));
-  return { former, setLines, notes: adoptRuleFiles(folder, [...entries, ...auto]) };
+  return {
+    former,
+    recorded: Object.fromEntries(recorded.filter(([name]) => !reachesOutside(name))),
+    setLines,
+    notes: adoptRuleFiles(folder, [...entries, ...auto]),
+  };
 }
 
 /** Also the files that it includes. One outside the backup may belong to the old node, so its settings are copied. */

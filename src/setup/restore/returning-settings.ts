@@ -30,8 +30,8 @@ export interface Returning {
 }
 
 const listener = 'pg_keeper.http_listen';
-const archiving = ['archive_mode', 'archive_command', 'archive_library'];
-const afterArchiving = [...Object.keys(backupSettings), 'pg_keeper.event_command'];
+const archiving = ['archive_mode', 'archive_command', 'archive_library', 'archive_timeout'];
+const afterArchiving = [...Object.keys(backupSettings), 'pg_keeper.event_command', 'pg_keeper.event_mode'];
 
 const only = (values: SettingValues, isKept: (name: string) => boolean): SettingValues =>
   Object.fromEntries(Object.entries(values).filter(([name]) => isKept(name)));

@@ -55,26 +55,19 @@ describe('a restore on a new host', { concurrency: false, skip: whyNoPgBackRest(
   cluster.step('a cluster has a backup, and a node that joined after it', async () => {
     for (const host of [n1, n2, staging, heir]) await installPackages(cluster, host);
     await createServer(cluster, n1);
-    const first = ['--passfile', passfileOf(n1), '--restart', '--async', '--set', 'archive_mode=on'];
-    await succeeds(n1.run(['init', ...ownOptions(n1), ...first]));
+    const settings = [`event_command=${alert}`, 'event_mode=pager'].flatMap((one) => [
+      '--set',
+      `pg_keeper.${one}`,
+    ]);
+    const first = ['--passfile', passfileOf(n1), '--restart', '--async', '--repository', repository];
+    await succeeds(n1.run(['init', ...ownOptions(n1), ...first, ...settings]));
     startWorker(n1);
-    await until('the worker is ready', async () => (await n1.query('select pgkeeper.vote_holder() v'))[0].v);
-    await succeeds(n1.run(['backup', 'setup', '-D', etc(n1), '--repository', repository]));
     const isDone = `select from pgkeeper.backups where state = 'done'`;
     await until('the backup is done', async () => (await n1.query(isDone))[0], 90_000, 500);
     const from = ['--from', `127.0.0.1:${cluster.portOf(n1)}`, '--password-file', passfileOf(n1)];
     await succeeds(n2.run(['join', ...ownOptions(n2), ...from, '--clone-command', '']));
-    const values = {
-      event_command: alert,
-      event_mode: 'pager',
-      fencing_command: 'true',
-      host_setup: 'backups',
-    };
-    await n1.query(
-      `insert into pgkeeper.settings (name, value, set_at, set_by)
-       select 'pg_keeper.' || key, value, now(), 'test' from json_each_text($1)`,
-      [JSON.stringify(values)],
-    );
+    await n1.query(`insert into pgkeeper.settings (name, value, set_at, set_by)
+      values ('pg_keeper.fencing_command', 'true', now(), 'test')`);
     await n1.query('create table t as select 1 as v');
   });
 
