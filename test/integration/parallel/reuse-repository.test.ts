@@ -1,6 +1,6 @@
 /** `init --from-backup --repository` on a new host: as a staging copy, and in the old cluster's place. */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
 import { archiveCommand, backupSettings } from '../../../src/setup/backup/settings.js';
@@ -52,7 +52,7 @@ describe('a restore on a new host', { concurrency: false, skip: whyNoPgBackRest(
     await cluster.remove();
   });
 
-  cluster.step('a cluster has a backup, and a node that joined after it', async () => {
+  cluster.step('a cluster has a backup', async () => {
     for (const host of [n1, n2, staging, heir]) await installPackages(cluster, host);
     await createServer(cluster, n1);
     const settings = [`event_command=${alert}`, 'event_mode=pager'].flatMap((one) => [
@@ -64,6 +64,21 @@ describe('a restore on a new host', { concurrency: false, skip: whyNoPgBackRest(
     startWorker(n1);
     const isDone = `select from pgkeeper.backups where state = 'done'`;
     await until('the backup is done', async () => (await n1.query(isDone))[0], 90_000, 500);
+  });
+
+  cluster.step('stop warns while the master cannot archive', async () => {
+    const login = `host=127.0.0.1 port=${cluster.portOf(n1)} dbname=postgres user=pgkeeper passfile=${passfileOf(n1)}`;
+    const warnsAfter = async (mode: number, order: string): Promise<boolean> => {
+      chmodSync(join(repository, 'archive'), mode);
+      await n1.query(`select pg_create_restore_point('test'), pg_switch_wal()`);
+      const sql = `select from pg_stat_archiver where last_failed_time ${order} last_archived_time`;
+      await until('the archiver has tried', async () => (await n1.query(sql))[0], 30_000);
+      return /cannot archive/.test((await succeeds(n1.run(['stop', '--dry-run', '-d', login]))).err);
+    };
+    assert.deepEqual([await warnsAfter(0, '>'), await warnsAfter(0o750, '<')], [true, false]);
+  });
+
+  cluster.step('a node joins after the backup', async () => {
     const from = ['--from', `127.0.0.1:${cluster.portOf(n1)}`, '--password-file', passfileOf(n1)];
     await succeeds(n2.run(['join', ...ownOptions(n2), ...from, '--clone-command', '']));
     await n1.query(`insert into pgkeeper.settings (name, value, set_at, set_by)
