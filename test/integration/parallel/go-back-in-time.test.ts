@@ -120,7 +120,9 @@ describe('the whole cluster goes back in time', { concurrency: false, skip }, ()
     write(join(bin, 'pgkeeper'), `#!/bin/sh\nexec ${process.execPath} ${program} "$@"\n`, 0o755);
     // A backup that has begun copies no file while `hold` exists. pgBackRest starts its copiers by its own name.
     const real = execFileSync('sh', ['-c', 'command -v pgbackrest'], { encoding: 'utf8' }).trim();
-    const wait = `case "$*" in *backup:local*) while [ -e ${hold} ]; do echo held > ${hold}.seen; sleep 0.2; done;; esac`;
+    // A fetched pgBackRest is a script, which loses that name. The backup then waits before it begins.
+    const held = readFileSync(real, 'latin1').startsWith('#!') ? "*' backup'" : '*backup:local*';
+    const wait = `case "$*" in ${held}) while [ -e ${hold} ]; do echo held > ${hold}.seen; sleep 0.2; done;; esac`;
     write(join(bin, 'pgbackrest'), `#!/bin/bash\n${wait}\nexec -a "$0" ${real} "$@"\n`, 0o755);
     for (const host of hosts) {
       const own = (name: string): string => join(etc(host), name);
