@@ -92,7 +92,9 @@ export function isolateFiles(
     name === 'restore_command' || workersOverrides.includes(name);
   const isKept = ({ name }: { readonly name: string }): boolean =>
     !later.includes(name) && !isTransient(name);
-  const recorded = Object.entries(entries.length === 0 ? recordedSetupSettings(folder) : {}).filter(
+  // A postgresql.conf in the backup may be one that the old node did not use.
+  const hasOwnFile = lastValue(entries, 'pg_keeper.node_name') !== undefined;
+  const recorded = Object.entries(hasOwnFile ? {} : recordedSetupSettings(folder)).filter(
     ([name]) => !later.includes(name),
   );
   const inForce = [

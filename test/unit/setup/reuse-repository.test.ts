@@ -1,11 +1,15 @@
 /** What returns after a restore, and what counts as an old node. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { archiveCommand, backupSettings } from '../../../src/setup/backup/settings.js';
 import { isOtherServer, probeOldNode } from '../../../src/setup/restore/old-node-probe.js';
+import { isolateFiles, prepareFiles } from '../../../src/setup/restore/restored-files.js';
 import { returningSettings } from '../../../src/setup/restore/returning-settings.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 
@@ -58,6 +62,22 @@ test('--repository gives a backup without settings the usual ones, and another a
   const own = { archive_mode: 'on', archive_command: 'cp %p /archive' };
   const { atStart, later, usesHostFile } = returningSettings(own, request);
   assert.deepEqual([atStart, later, usesHostFile], [own, {}, false]);
+});
+
+test("the backup's record stands in for a postgresql.conf that the old node had elsewhere", (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-restored-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  mkdirSync(join(folder, 'pg_wal'));
+  writeFileSync(join(folder, 'postgresql.conf'), 'max_connections = 100\n');
+  const record = { ...former, 'pg_keeper.event_mode': 'pager' };
+  writeFileSync(join(folder, 'pgkeeper.formats.json'), JSON.stringify(record));
+  const reset = { name: 'pg_keeper.backup_command', value: null, setAt: '2026-03-01T12:00:00.000000Z' };
+  const files = isolateFiles(folder, prepareFiles(folder), [reset], []);
+  assert.deepEqual(files.recorded, { 'pg_keeper.event_mode': 'pager' });
+  assert.deepEqual(Object.keys(files.former), [
+    ...['archive_mode', 'archive_command'],
+    ...['pg_keeper.event_command', 'pg_keeper.host_setup', 'pg_keeper.http_listen'],
+  ]);
 });
 
 test('a missing rule proves another server only if every old node admits this host', () => {
