@@ -80,7 +80,10 @@ function addInit(program: Command, finish: Finish): void {
     .option('--passfile <file>', 'where every host keeps the password (default: in ~postgres/.pgkeeper)')
     .option('-U, --username <user>', 'superuser of a running server (default: the owner of the directory)')
     .option('-d, --dbname <database>', 'database for the registry', 'postgres')
-    .option('--from-backup <command>', 'shell command that restores a backup into the empty directory %d');
+    .option(
+      '--from-backup [command]',
+      "shell command that restores a backup into the empty directory %d (default: pgBackRest's)",
+    );
   addRepositoryOptions(command, 'backups: ');
   addTargetOptions(command)
     .option(
