@@ -35,8 +35,6 @@ export function createProgram(finish: Finish): Command {
     });
   configureHelp(program);
   addCommands(program, finish);
-  for (const command of program.commands.filter((one) => ['init', 'join'].includes(one.name())))
-    for (const option of command.options) if (option.long !== '--from') option.makeOptionMandatory(false);
   return program;
 }
 

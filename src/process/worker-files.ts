@@ -66,6 +66,7 @@ export const workerFiles: Readonly<Record<string, FileRules>> = {
   'pgkeeper.included': rules('by-kind', 'copy', 'keep', 'keep', 'keep', 'keep', 'count'),
   'pgkeeper.joining': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'count'),
   'pgkeeper.lines.json': rules('keep', 'skip', 'same-node', 'remove', 'remove', 'remove', 'ignore'),
+  'pgkeeper.memory.conf': rules('keep', 'copy', 'keep', 'keep', 'keep', 'keep', 'count'),
   'pgkeeper.nodes': rules('keep', 'copy', 'keep', 'remove', 'keep', 'remove', 'ignore'),
   'pgkeeper.password.key': rules('keep', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgkeeper.patroni.json': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'count'),

@@ -192,6 +192,7 @@ function serverSteps(ready: PreparedInit, options: InitOptions, { beforeStart }:
   });
   return [
     ...steps,
+    ...ready.memorySteps,
     ...installSteps(server),
     ...beforeStart,
     configurationStep(server, {
