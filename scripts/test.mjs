@@ -48,7 +48,7 @@ const usage = `npm test [-- [PATTERN] [options]]
   --all              every file, also on the other versions of PostgreSQL and from older releases, and the packages;
                      it fails if a file needs its second try
   PATTERN            the test files whose path contains it, on one version of PostgreSQL,
-                     and with all seeds of the simulation
+                     and with all seeds of the simulation; separate several with commas
                      --rest, --ci and --all fetch PostgreSQL 18 and Node.js 24; the others use this machine's
   --resume           with --rest or --all: only the files that have failed or not run since the last of these began
   --bin DIR          use only the PostgreSQL programs in DIR
@@ -121,7 +121,8 @@ const runsOfPart = {
 
 const chosenOn = (mainMajor, newest = newestMajor) =>
   runsOfPart({ mainMajor, newest, onlyMain }).filter(
-    ({ name, title }) => `test/${name}.test.ts`.includes(pattern) && !resumed?.passed.has(title),
+    ({ name, title }) =>
+      pattern.split(',').some((one) => `test/${name}.test.ts`.includes(one)) && !resumed?.passed.has(title),
   );
 
 function describeLeftOut(mainMajor) {

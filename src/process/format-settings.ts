@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { replaceFileAsync } from './files/durable-async.js';
 import { readFileOrEmpty } from './read-file-or-empty.js';
+import { setupSettings } from './setup-settings.js';
 import { settingsOfServer } from './start-configuration.js';
 
 type Values = Readonly<Record<string, string>>;
@@ -21,7 +22,8 @@ export function formatSettings(values: Iterable<readonly [string, string]>): Val
 }
 
 export async function recordFormatSettings(dataDirectory: string): Promise<void> {
-  const text = JSON.stringify(formatSettings(settingsOfServer(dataDirectory)));
+  const values = settingsOfServer(dataDirectory);
+  const text = JSON.stringify({ ...formatSettings(values), ...setupSettings(values) });
   await replaceFileAsync(join(dataDirectory, fileName), text);
 }
 
