@@ -81,7 +81,7 @@ export function testGrowth(title: string, setUp: (growth: Growth) => Promise<voi
         await load.assertSound((await cluster.untilWhole()).master);
       } catch (error) {
         const journal =
-          "journalctl -o short-precise -u 'pgkeeper*' -u haproxy -u pgbouncer | tail -50 | cut -c8-300";
+          "journalctl -o short-precise -u 'pgkeeper*' -u pgbouncer | grep -v tls_sbufio | tail -50 | cut -c8-300";
         const logs = await cluster.onAll(async (host) => (await host.attempt(journal)).text);
         throw withLogs(error, logs.join('\n'));
       }
@@ -91,7 +91,9 @@ export function testGrowth(title: string, setUp: (growth: Growth) => Promise<voi
     await prepareEmptyHost(host);
     await host.run(`set -e; cd\n${example('apt install')}`);
     const password = passwordIn(await typeOn(cluster.named('n1'), example('password show')));
-    assert.doesNotMatch(await typeOn(host, example('pgkeeper join'), password), /^warning|still lacks/m);
+    // An even number of voters gets a warning of its own.
+    const output = await typeOn(host, example('pgkeeper join'), password);
+    assert.doesNotMatch(output, /^warning(?!.*odd number of voters)|still lacks/m);
     load.add(host);
   };
 
