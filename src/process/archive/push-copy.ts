@@ -1,4 +1,6 @@
 /** Pushes a file that the server has not marked as ready, with pgBackRest. */
+import { dirname, join } from 'node:path';
+import { makeFolderAsync, removeEntryAsync, replaceFileAsync } from '../files/durable-async.js';
 import type { Repository } from './repository.js';
 
 /**
@@ -15,4 +17,21 @@ export async function pushCopy(
   moreOptions = '',
 ): Promise<void> {
   await writer.run(`${options} ${moreOptions}`, 'archive-push', `"$PWD/${path}"`);
+}
+
+/** A file with that text exists during `push`. `path` is relative to the data directory, in a folder of its own below pgsql_tmp. */
+export async function withScratchFile<T>(
+  dataDirectory: string,
+  path: string,
+  text: string,
+  push: () => Promise<T>,
+): Promise<T> {
+  const folder = join(dataDirectory, dirname(path));
+  for (const one of [dirname(folder), folder]) await makeFolderAsync(one);
+  try {
+    await replaceFileAsync(join(dataDirectory, path), text);
+    return await push();
+  } finally {
+    await removeEntryAsync(folder);
+  }
 }

@@ -3,10 +3,9 @@
  * that timeline. A server that someone has restored by hand may archive a timeline too, but leaves no marker.
  * Only the name counts.
  */
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { hex8 } from '../../core/formats/timeline-history.js';
-import { makeFolderAsync, removeEntryAsync, replaceFileAsync } from '../files/durable-async.js';
-import { pushCopy } from './push-copy.js';
+import { pushCopy, withScratchFile } from './push-copy.js';
 import type { Repository } from './repository.js';
 
 /** Backup tools skip this folder. */
@@ -25,23 +24,12 @@ export function pushMarker(
   timeline: number,
   ioTimeoutSeconds = usualIoTimeoutSeconds,
 ): Promise<void> {
-  const result = lastPush.then(() => push(writer, dataDirectory, timeline, ioTimeoutSeconds));
+  const path = join(folder, markerName(timeline));
+  const result = lastPush.then(() =>
+    withScratchFile(dataDirectory, path, 'A master of pgkeeper has written this timeline.\n', () =>
+      pushCopy(writer, path, `--io-timeout=${ioTimeoutSeconds}`),
+    ),
+  );
   lastPush = result.catch(() => undefined);
   return result;
-}
-
-async function push(
-  writer: Pick<Repository, 'run'>,
-  dataDirectory: string,
-  timeline: number,
-  ioTimeoutSeconds: number,
-): Promise<void> {
-  const path = join(folder, markerName(timeline));
-  for (const one of [dirname(folder), folder]) await makeFolderAsync(join(dataDirectory, one));
-  try {
-    await replaceFileAsync(join(dataDirectory, path), 'A master of pgkeeper has written this timeline.\n');
-    await pushCopy(writer, path, `--io-timeout=${ioTimeoutSeconds}`);
-  } finally {
-    await removeEntryAsync(join(dataDirectory, folder));
-  }
 }

@@ -1,11 +1,11 @@
 /** Tries whether a standby could archive and take a backup, without archiving any WAL. */
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { shellWord } from '../../text/shell-word.js';
-import { makeFolderAsync, removeEntryAsync, replaceFileAsync } from '../files/durable-async.js';
 import { postmasterEnvironment } from '../postmaster.js';
 import { runArchiveCommand } from './archive-command.js';
 import { findPgBackRest, optionOf, repositoryCall } from './pgbackrest-call.js';
+import { withScratchFile } from './push-copy.js';
 import { Repository } from './repository.js';
 
 export interface TrialRequest {
@@ -73,14 +73,10 @@ async function pushError(
   // With a relative path, pgBackRest compares pg1-path with the data directory, as it does for the server.
   const ownPath = optionOf(call, 'pg1-path') === undefined ? '' : ' --pg1-path="$PWD"';
   const options = `--no-archive-async --reset-archive-push-queue-max --io-timeout=4${ownPath}`;
-  for (const one of [dirname(folder), folder]) await makeFolderAsync(join(dataDirectory, one));
-  try {
-    await replaceFileAsync(join(dataDirectory, path), `${node} has tried whether it could archive.\n`);
-    const repository = new Repository(repositoryCall(call, true), dataDirectory, { environment, signal });
-    return await repository.run(options, 'archive-push', path).then(() => null, causeIn);
-  } finally {
-    await removeEntryAsync(join(dataDirectory, folder));
-  }
+  const repository = new Repository(repositoryCall(call, true), dataDirectory, { environment, signal });
+  return withScratchFile(dataDirectory, path, `${node} has tried whether it could archive.\n`, () =>
+    repository.run(options, 'archive-push', path).then(() => null, causeIn),
+  );
 }
 
 /** A finding is cut, and pgBackRest's first words are the same for most errors. */
