@@ -445,8 +445,6 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       // Clients may be waiting for it while their load starves the worker.
       isFixed: true,
       everyMs: balanceEveryMs,
-      // Clients also wait in a paused pool.
-      when: () => situation().isCalm,
       run: () => parts.poolBalancer.run(),
       stop: () => parts.poolBalancer.stop(),
     },

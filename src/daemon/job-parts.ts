@@ -270,7 +270,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
         for (const job of ['former-sessions', 'pool-limits'] as const) scheduler.wake(job, 0);
       },
     }),
-    poolBalancer: new PoolBalancer({ ...common, limits: () => parts.proxyUpdates.pool }),
+    poolBalancer: new PoolBalancer({
+      logger,
+      masterConninfo: () => parts.proxyUpdates.masterConninfo,
+      limits: () => parts.proxyUpdates.pool,
+    }),
     checks: new CheckWatch({
       ...common,
       isStarved: () => worker.isStarved(),

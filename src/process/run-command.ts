@@ -75,7 +75,7 @@ const setpriv = '/usr/bin/setpriv';
  * Switches the user with setpriv (util-linux) if possible, and otherwise with spawn, which drops
  * supplementary groups. A server needs those groups: on Debian its TLS key is readable by the group ssl-cert.
  */
-function switched(
+export function switched(
   program: string,
   args: readonly string[],
   { uid, gid }: { readonly uid?: number; readonly gid?: number },

@@ -49,6 +49,15 @@ export interface PoolLimits {
   readonly lifetimeSeconds: number;
 }
 
+/** The worker passes it to `update-proxies` as JSON in this variable, because a conninfo may have a password. */
+export const requestVariable = 'PROXY_UPDATE_OF_PGKEEPER_WORKER';
+
+export interface UpdateRequest {
+  /** Of the master. */
+  readonly conninfo: string;
+  readonly dataDirectory: string;
+}
+
 /** The output of `update-proxies`. `postponed`: it would not be safe now, as during a switchover. */
 export type UpdateResult =
   | { readonly state: 'current'; readonly changes: readonly string[]; readonly pool: PoolLimits | null }

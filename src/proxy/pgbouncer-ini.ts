@@ -57,14 +57,9 @@ server_tls_sslmode = ${serverCaFile === null ? mode : `verify-ca\nserver_tls_ca_
 `;
 }
 
-/** The settings that depend on T. */
-export function waitLines(failoverMs: number): string {
-  const waitSeconds = Math.ceil(waitMsOf(failoverMs) / 1000);
-  return `server_connect_timeout = ${waitSeconds}\nserver_login_retry = 0.1\nclient_login_timeout = ${2 * waitSeconds}`;
-}
-
 export function pgbouncerIni(plan: PoolPlan): string {
   const { listen, target, tls } = plan;
+  const waitSeconds = Math.ceil(waitMsOf(plan.failoverMs) / 1000);
   return `${plan.heading.map((line) => `; ${line}`).join('\n')}
 ; It needs PgBouncer ${oldestPgBouncer} or newer.
 
@@ -93,7 +88,9 @@ auth_dbname = ${poolAuthDatabase}
 auth_query = ${poolAuthQuery}
 
 ; HAProxy keeps a new connection waiting until there is a master. PgBouncer refuses clients after a failed login.
-${waitLines(plan.failoverMs)}
+server_connect_timeout = ${waitSeconds}
+server_login_retry = 0.1
+client_login_timeout = ${2 * waitSeconds}
 log_connections = 0
 log_disconnections = 0
 ${tls === null ? withoutTls : tlsLines(tls)}`;

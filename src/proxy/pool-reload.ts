@@ -40,12 +40,14 @@ export function settingsNeedingRestart(shown: readonly ShownSetting[], ini: stri
 
 /** PgBouncer shows these as they are written. */
 const comparable = /^(auth_(file|hba_file|type)|client_tls_sslmode|max_client_conn)$/;
-/** So it does with these, but the worker changes them in a managed pool. */
+/** So it does with these, but the worker changes them in a managed pool, which has a checksum in server_check_query instead. */
 const limits = /^(default_pool_size|max_db_connections)$/;
 
 /** False while the PgBouncer still runs with another file. */
 export function hasLoaded(shown: readonly ShownSetting[], ini: string): boolean {
   const isManaged = isManagedPool(iniSettings(ini));
-  const compared = shown.filter(({ key }) => comparable.test(key) || (!isManaged && limits.test(key)));
+  const compared = shown.filter(
+    ({ key }) => comparable.test(key) || (isManaged ? key === 'server_check_query' : limits.test(key)),
+  );
   return compared.length > 0 && differing(compared, ini).length === 0;
 }

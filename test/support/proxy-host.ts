@@ -35,7 +35,7 @@ show)
   [ -e "$name.missing" ] && { echo LoadState=not-found; exit; }
   echo LoadState=loaded; echo Type=notify
   echo "ExecStart={ path=$(command -v "$name-13") ; argv[]=$name }"
-  [ "$name" = pgbouncer ] && echo User=nobody || grep -s ^User= haproxy.loaded
+  [ "$name" = pgbouncer ] && echo User=nobody || grep -s ^User= haproxy.loaded | tail -1
   runs && printf 'ActiveState=active\\nMainPID=%s\\n' "$pid" || printf 'ActiveState=inactive\\nMainPID=0\\n'
   [ -e "$name.enabled" ] && echo UnitFileState=enabled || echo UnitFileState=disabled
   { echo Restart=no; grep -s ^Restart= "$name.loaded"; } | tail -1

@@ -1,4 +1,4 @@
-/** A new cluster has one node and then two, until its third host has joined. That is planned work for an hour. */
+/** A new cluster has one node and then two, until its third host has joined. With host_setup, that is planned work for an hour. */
 
 import type pg from 'pg';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
@@ -13,7 +13,8 @@ const leftSql = `select extract(epoch from least(at - now(), '0') + interval '1 
   from (select at, details from (select * from pgkeeper.events order by id desc limit 2000) newest
     where code = 'witness-added' or code in ('node-added', 'made-node') and details ->> 'nodes' <> '2'
     order by id desc limit 1) last
-  where details ->> 'nodes' = '1' and at > now() - interval '1 hour'`;
+  where details ->> 'nodes' = '1' and at > now() - interval '1 hour'
+    and current_setting('pg_keeper.host_setup', true) ~* 'pool|backups'`;
 
 /** How long the set-up may still take. 0 once it has ended. */
 export async function readSetupLeftMs(client: pg.Client): Promise<number> {

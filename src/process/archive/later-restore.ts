@@ -2,7 +2,7 @@
  * Finds out whether a restored cluster has taken the place of one that `pgkeeper stop` has stopped. The repository
  * shows that even while the new nodes are down, because a restore stamps the history file of its timeline.
  */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { shellWord } from '../../text/shell-word.js';
 import { readControlFile, readIdentity } from '../control-file.js';
@@ -18,6 +18,8 @@ export interface LaterRestore {
 }
 
 const timeoutMs = 10_000;
+/** The storage's clock may be behind this host's. */
+const maxClockErrorMs = 3_600_000;
 const stampStart = restoreStamp(0).replace(/\S+$/, '');
 
 /** Null also for an archive of another tool than pgBackRest. Throws if the repository cannot be read. */
@@ -36,8 +38,9 @@ export async function findLaterRestore(dataDirectory: string): Promise<LaterRest
   const own = readControlFile(dataDirectory).timeline;
   for (const [name, archivedAt] of await repository.list(newest.repo, newest.archive)) {
     const timeline = /^[0-9A-F]{8}\.history$/.test(name) ? Number.parseInt(name, 16) : 0;
-    // The listing has whole seconds.
-    if (timeline <= own || archivedAt + 1000 < stoppedAt) continue;
+    if (timeline <= own || existsSync(join(dataDirectory, 'pg_wal', name))) continue;
+    // The operator has given an earlier restore up, and has returned to these data.
+    if (archivedAt + maxClockErrorMs < stoppedAt) continue;
     const path = shellWord(`${newest.archive}/${name}`);
     const history = await repository.run(`--repo=${newest.repo}`, 'repo-get', path);
     if (history.trimEnd().split('\n').at(-1)?.includes(stampStart) === true)

@@ -64,6 +64,13 @@ export function removeEntry(path: string): void {
   flush(dirname(path));
 }
 
+/** Removes a file, which may be missing. It never enters a folder, so root may use it among another user's files. */
+export function removeFile(path: string): void {
+  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) return;
+  rmSync(path, { force: true });
+  flush(dirname(path));
+}
+
 /** Renames a file or a folder whose content is on the disk already. */
 export function moveEntry(from: string, to: string): void {
   renameSync(from, to);

@@ -7,7 +7,7 @@ import { existsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { settingLine } from '../../process/configuration-change.js';
 import { type FileEntry, parseLine } from '../../process/configuration-file.js';
-import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { removeFile, replaceFile } from '../../process/files/durable.js';
 import { usableMemory } from '../../process/memory-limit.js';
 import { readPidFile } from '../../process/pid-file.js';
 import { hasServerProcess } from '../../process/processes.js';
@@ -40,7 +40,7 @@ export function chosenNames(entries: readonly FileEntry[]): readonly string[] {
 /** Without sizes, it removes the file of a former cluster. */
 export function writeMemoryFile(configFile: string, dataDirectory: string, sizes: SettingValues): void {
   const lines = Object.entries(sizes).map(([name, size]) => settingLine(name, size));
-  if (lines.length === 0) return removeEntry(memoryFileOf(configFile));
+  if (lines.length === 0) return removeFile(memoryFileOf(configFile));
   const { uid, gid } = statSync(dataDirectory);
   replaceFile(memoryFileOf(configFile), `${[heading, ...lines].join('\n')}\n`, { uid, gid });
   editFile(configFile, (text) => {

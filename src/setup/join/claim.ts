@@ -8,32 +8,38 @@ import { workerRuns } from '../../process/single-worker.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { Refusals } from '../../terminal/refusals.js';
 import { howTo } from '../../text/platform-advice.js';
-import { endIdleWorker, isStoppedNode } from '../node/idle-worker.js';
+import { isStoppedNode } from '../node/idle-worker.js';
 import { isRunning } from '../node/local-server.js';
 import type { CloneSource } from '../standby/source.js';
 import { type CloneTarget, claimTarget, refuseFullDisk } from '../standby/target.js';
 import type { JoinOptions } from './source.js';
+
+export interface Claim {
+  readonly notes: readonly string[];
+  /** The idle worker of a stopped node runs there, and must end before the copy. */
+  readonly endsWorker: boolean;
+}
+
+export const noClaim: Claim = { notes: [], endsWorker: false };
 
 export async function claimForCopy(
   options: JoinOptions,
   target: CloneTarget,
   origin: CloneSource,
   found: Refusals,
-): Promise<readonly string[]> {
+): Promise<Claim> {
   const { dataDirectory, isEmpty, systemIdentifier } = target;
   if (existsSync(dirname(dataDirectory))) await found.gather(() => refuseFullDisk(target, origin.bytes));
-  if (existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory))) {
+  const endsWorker = existsSync(dirname(dataDirectory)) && (await workerRuns(dataDirectory));
+  if (endsWorker) {
     // After a restore, the old nodes have the system identifier of the new master.
     const isOldNode = systemIdentifier === origin.systemIdentifier && isStoppedNode(dataDirectory);
     if (!isOldNode || options.force !== true)
       throw refused(`a worker runs on ${dataDirectory}`, [
         `Stop it first: ${howTo('stop-worker', localPlatform(dataDirectory))}.`,
       ]);
-    if (options.dryRun === true || found.count > 0)
-      return ['the worker of the stopped node will be stopped first'];
-    await endIdleWorker(dataDirectory);
   }
-  if (isEmpty) return [];
+  if (isEmpty) return noClaim;
   if (
     systemIdentifier !== null &&
     readUnfinished(dataDirectory) === null &&
@@ -43,5 +49,5 @@ export async function claimForCopy(
       'If you do not need that server, stop it (on Debian: pg_ctlcluster VERSION NAME stop), and add --force.',
       'Its data is then moved aside, not deleted.',
     ]);
-  return claimTarget(target, options, found);
+  return { notes: await claimTarget(target, options, found, endsWorker), endsWorker };
 }

@@ -13,7 +13,7 @@ import {
   parseLine,
   readConfigurationFile,
 } from '../../process/configuration-file.js';
-import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { removeFile, replaceFile } from '../../process/files/durable.js';
 import { dropMissingGate, settingsInFiles } from '../../process/gate-library.js';
 import { formerManagers } from '../../process/managers/other-managers.js';
 import { standbyNames } from '../../settings/cluster/names.js';
@@ -52,7 +52,7 @@ export function configure(ready: PreparedJoin, name: string, folder: string): vo
   if (isCopied && !existsSync(identFile)) replaceFile(identFile, '');
   if (isCopied) dropMissingIncludes(configFile, folder, place);
   // The values of `pgkeeper set` on this host may be of a former cluster. No worker would remove those.
-  if (copies && !isCopied) removeEntry(setFileOf(configFile));
+  if (copies && !isCopied) removeFile(setFileOf(configFile));
   if (copies) writeMemoryFile(configFile, folder, ready.memorySizes);
   const entries = (): readonly FileEntry[] =>
     [configFile, join(folder, 'postgresql.auto.conf')].flatMap((file) => readConfigurationFile(file).entries);

@@ -24,6 +24,7 @@ import { nodeRequestOf } from '../host/options.js';
 import { storePassword } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { type HostSteps, hostSetupJson } from '../host-setup/host-plan.js';
+import { endIdleWorker } from '../node/idle-worker.js';
 import { isRunning, refuseRestartWithoutConsent, stopServer } from '../node/local-server.js';
 import {
   configurationStep,
@@ -171,6 +172,15 @@ function serverSteps(
   const { dataDirectory } = server;
   const { password } = source;
   const steps: Step[] = [];
+  if (ready.endsWorker)
+    steps.push({
+      text: 'take the place of the stopped node',
+      run: async () => {
+        await endIdleWorker(dataDirectory);
+        if (!(await claimDataDirectory(dataDirectory)))
+          throw refused(`a worker runs on ${dataDirectory} again`);
+      },
+    });
   if (ready.replacesUnused)
     steps.push({
       text: `stop the unused server in ${dataDirectory}; its data will be ${canReplace(dataDirectory) ? 'moved aside' : 'removed'}`,

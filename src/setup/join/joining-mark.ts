@@ -1,7 +1,7 @@
 /** `pgkeeper join`: marks a copy whose node is not registered yet, so that a repeated command recognises it. */
 import { join } from 'node:path';
 import { isAncestorOf } from '../../process/copy/ancestor.js';
-import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { removeFile, replaceFile } from '../../process/files/durable.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 
 /** Exists in a copy until its node is registered. It has the node's name, because a further copy takes it along. */
@@ -12,7 +12,7 @@ export function markJoining(folder: string, name: string): void {
 }
 
 export function forgetJoining(dataDirectory: string): void {
-  removeEntry(markIn(dataDirectory));
+  removeFile(markIn(dataDirectory));
 }
 
 export const isJoining = (dataDirectory: string, name: string): boolean =>

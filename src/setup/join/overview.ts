@@ -1,15 +1,17 @@
 /**
- * `pgkeeper join`: shows `status` and the problems of `check`. They run as child processes, because each gives up
- * root's rights for good.
+ * `pgkeeper join`: shows `status` and the problems of `check`. They run as child processes of the server's user,
+ * because they connect wherever the registry says.
  */
 import { spawnSync } from 'node:child_process';
+import { resolve } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';
-import { localConninfo } from '../../process/data-directory.js';
+import { switched } from '../../process/run-command.js';
+import { workerLogin } from '../../process/worker-login.js';
 import { printStderr } from '../../terminal/output.js';
 import { runtimePath } from '../../terminal/runtime-path.js';
 import { oneLine } from '../../text/one-line.js';
-import { directoryAt } from '../node/local-server.js';
+import { isRoot } from '../host/owner.js';
 import type { PreparedJoin } from './preparation.js';
 
 /** An element of `findings` in the JSON of `check`. */
@@ -25,15 +27,21 @@ interface Output {
   readonly stderr: string;
 }
 
-function run({ server, conninfo }: PreparedJoin, args: readonly string[]): Output {
+function run({ server, conninfo, owner }: PreparedJoin, args: readonly string[]): Output {
   const { dataDirectory, timeoutMs } = server;
-  const login = withKeywords(localConninfo(directoryAt(dataDirectory)), {
-    dbname: parseTarget(conninfo).database,
-  });
-  // The operator's variables were meant for --from.
-  const variables = Object.entries(process.env).filter(([name]) => !/^PG(?!KEEPER_)/.test(name));
-  const result = spawnSync(runtimePath(), [process.argv[1] ?? '', ...args, '-w', '-d', login], {
-    env: { ...Object.fromEntries(variables), PGDATA: dataDirectory },
+  const login = withKeywords(workerLogin(dataDirectory), { dbname: parseTarget(conninfo).database });
+  // The operator's variables for PostgreSQL were meant for --from. Root's others may hold secrets.
+  const kept = isRoot() ? /^(PATH|LANG|LC_.*|TZ)$/ : /^(?!PG)|^PGKEEPER_/;
+  const variables = Object.entries(process.env).filter(([name]) => kept.test(name));
+  const child = switched(
+    runtimePath(),
+    [resolve(process.argv[1] ?? ''), ...args, '-w', '-d', login],
+    isRoot() ? owner : {},
+  );
+  const result = spawnSync(child.program, child.args, {
+    ...child.identity,
+    cwd: '/',
+    env: { ...Object.fromEntries(variables), HOME: owner.home, USER: owner.name, PGDATA: dataDirectory },
     stdio: ['ignore', 'pipe', 'pipe'],
     encoding: 'utf8',
     timeout: timeoutMs,

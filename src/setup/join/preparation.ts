@@ -60,7 +60,7 @@ import {
 import { type CloneSource, cloneSource } from '../standby/source.js';
 import { type CloneTarget, cloneTarget, formerNodesPort, programsFor } from '../standby/target.js';
 import { planServices } from '../units/services.js';
-import { claimForCopy } from './claim.js';
+import { claimForCopy, noClaim } from './claim.js';
 import { hasContent, pathWithin } from './files.js';
 import { refuseNodeOfOtherCluster } from './former-node.js';
 import { readMasterAccess } from './master-rules.js';
@@ -102,6 +102,8 @@ export interface PreparedJoin {
   readonly isGatePending: boolean;
   /** The directory holds a running server that nobody has used, such as the one that Debian's package creates. */
   readonly replacesUnused: boolean;
+  /** The directory holds a node that `pgkeeper stop` has stopped, whose worker still runs. */
+  readonly endsWorker: boolean;
   /** The lines of this host's pg_hba.conf that the master's lacks. */
   readonly lostRules: readonly string[];
   readonly notes: readonly string[];
@@ -168,7 +170,8 @@ async function decide(
     registered?.conninfo ??
     withKeywords(source.master.conninfo, { host, hostaddr: null, port: String(port) });
 
-  const notes = copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : [];
+  const { notes, endsWorker } =
+    copies && !replacesUnused ? await claimForCopy(options, target, origin, found) : noClaim;
   if (!copies)
     await found.gather(() => refuseUnfitStandby(options, target, source, registered !== undefined));
   const lastUsed = copies ? undefined : lastBinDirectory(dataDirectory);
@@ -284,6 +287,7 @@ async function decide(
     needsRestart,
     isGatePending,
     replacesUnused,
+    endsWorker,
     lostRules: ready.rules.lostLines ?? [],
   };
 }

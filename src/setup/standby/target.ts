@@ -93,12 +93,13 @@ export interface Permission {
 
 /**
  * Adds the target's failed preconditions to `found`, and returns notes for the operator. Also locks the
- * directory, so that no worker can start there until this process ends.
+ * directory, so that no worker can start there until this process ends. With `hasIdleWorker`, the caller does that later.
  */
 export async function claimTarget(
   target: CloneTarget,
   permission: Permission,
   found: Refusals,
+  hasIdleWorker = false,
 ): Promise<readonly string[]> {
   const { dataDirectory, isEmpty } = target;
   const isThere = existsSync(dataDirectory);
@@ -108,7 +109,7 @@ export async function claimTarget(
     found.add(
       refused(`a server runs in ${dataDirectory}`, ['Stop it first; be sure that it is not the master.']),
     );
-  if (!(await claimDataDirectory(dataDirectory)))
+  if (!hasIdleWorker && !(await claimDataDirectory(dataDirectory)))
     found.add(
       refused(`a worker, or another pgkeeper clone or rejoin, is running on ${dataDirectory}`, [
         `Stop the worker first (${howTo('stop-worker', localPlatform(dataDirectory))}).`,

@@ -248,6 +248,28 @@ describe('managed proxies', {
     },
   );
 
+  cluster.step("the proxies also follow while their host's server is down", async () => {
+    await underLoad(async () => {
+      await cluster.run(master, 'maintenance', 'n2', 'on');
+      await local.server.stop();
+      await giveRules('host all app', 'hostssl all nobody');
+      await untilFile(workerFiles.poolSettings, /^auth_type = hba/m);
+      assert.equal(local.server.isRunning(), false);
+      await local.server.start();
+      await cluster.run(master, 'maintenance', 'n2', 'off');
+      await cluster.untilSettled('n1');
+    });
+  });
+
+  cluster.step('a drop-in that would start HAProxy as root is refused', async () => {
+    const override = '/etc/systemd/system/haproxy.service.d/override.conf';
+    host.write(override, '[Service]\nUser=root\n');
+    host.systemctl('daemon-reload');
+    assert.match(await run(4, ['proxy-config', '--install']), /start or reload HAProxy as root/);
+    rmSync(host.inside(override));
+    host.systemctl('daemon-reload');
+  });
+
   cluster.step("root does not follow a link among the worker's files", async () => {
     host.write('/etc/victim', 'untouched');
     rmSync(host.inside(workerFiles.poolSettings));

@@ -132,10 +132,25 @@ describe('a host with one server', { concurrency: false, skip }, () => {
     return found.map(([, code, isPlanned]) => `${code}:${isPlanned === 'true' ? 'planned' : 'pages'}`).join();
   };
 
-  test('that a single node cannot fail over is planned work', async () => {
+  /** Only for a moment, because these hosts could not join a cluster that asks for a pool. */
+  async function withHostSetup(work: () => Promise<unknown>): Promise<void> {
+    const [file, reload] = [`${main}/conf.d/host-setup.conf`, 'select pg_reload_conf()'];
+    await db1.succeed(`echo "pg_keeper.host_setup = 'pool'" > ${file}; chmod 644 ${file}`);
+    await sql(db1, reload);
+    try {
+      await work();
+    } finally {
+      await db1.succeed(`rm ${file}`);
+      await sql(db1, reload);
+    }
+  }
+
+  test('with host_setup, it is planned work that a single node cannot fail over', async () => {
     await startWorker(db1);
-    await until('the finding', async () => /failover/.test(await findings()));
-    assert.doesNotMatch(await findings(), /pages/);
+    await until('the finding', async () => /failover:pages/.test(await findings()));
+    await withHostSetup(() =>
+      until('nothing pages', async () => /^(?!.*pages).*failover/.test(await findings())),
+    );
   });
 
   test('--force without -D keeps a stopped server with data, in join and in a restore', async () => {
@@ -172,11 +187,12 @@ describe('a host with one server', { concurrency: false, skip }, () => {
     assert.equal(JSON.parse((await db2.succeed(`${join} --json`)).out).copied, false);
   });
 
-  test('two nodes are planned work for the first hour only', async () => {
-    await until('two nodes are planned', async () => (await findings()) === 'two-nodes:planned');
-    await sql(db1, "update pgkeeper.events set at = at - interval '61 min'");
-    await until('the hour has ended', async () => /two-nodes:pages/.test(await findings()));
-  });
+  test('two nodes are planned work for the first hour only', () =>
+    withHostSetup(async () => {
+      await until('two nodes are planned', async () => (await findings()) === 'two-nodes:planned');
+      await sql(db1, "update pgkeeper.events set at = at - interval '61 min'");
+      await until('the hour has ended', async () => /two-nodes:pages/.test(await findings()));
+    }));
 
   test("join asks again if this host has a former cluster's password", async () => {
     await db2.succeed("sed -i 's/[^:]*$/former/' /var/lib/postgresql/.pgkeeper/*.pgpass");

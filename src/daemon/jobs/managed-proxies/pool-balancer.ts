@@ -22,7 +22,7 @@ const shortLifetimeSeconds = 0.5;
 const renewalMs = 4000;
 
 export interface PoolBalancerOptions {
-  readonly ownConninfo: string;
+  readonly masterConninfo: () => string;
   readonly limits: () => PoolLimits | null;
   readonly logger: Pick<Logger, 'info'>;
 }
@@ -40,12 +40,12 @@ export class PoolBalancer {
   }
 
   async run(): Promise<void> {
-    const { ownConninfo, limits: limitsOf } = this.#options;
+    const { masterConninfo, limits: limitsOf } = this.#options;
     const limits = limitsOf();
     if (limits === null) return this.stop();
     try {
       const login =
-        this.#console.conninfo ?? withPoolPassword(limits.console, await fetchPoolPassword(ownConninfo));
+        this.#console.conninfo ?? withPoolPassword(limits.console, await fetchPoolPassword(masterConninfo()));
       await this.#console.run(login, answerMs, (client) => this.#balance(client, limits));
     } catch (error) {
       this.stop();

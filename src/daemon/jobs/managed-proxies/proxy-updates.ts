@@ -9,19 +9,21 @@ import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import type { Logger } from '../../../logging.js';
 import { queryRows } from '../../../postgres/registry/cluster-settings.js';
 import type { FailedCheck } from '../../../postgres/reports/login-report.js';
+import { findMaster } from '../../../process/known-nodes.js';
+import type { LocalServer } from '../../../process/own-server.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import { haproxyService, installedProxyFolder } from '../../../process/systemd/proxy-units.js';
 import {
   managerIn,
   type PoolLimits,
+  requestVariable,
   savedFileName,
+  type UpdateRequest,
   type UpdateResult,
   updateTopic,
   workerFiles,
 } from '../../../proxy/managed.js';
-import type { WorkerSources } from '../../../settings/cluster/validate.js';
 import type { Settings } from '../../../settings/settings.js';
-import { sourcesEnvironment } from '../../../settings/worker-sources.js';
 import { runtimePath } from '../../../terminal/runtime-path.js';
 import type { Worker } from '../../../worker/worker.js';
 import type { Next, WithSession } from '../scheduler.js';
@@ -32,6 +34,8 @@ export const proxyUpdatesEveryMs = 10_000;
 /** Finds what only another node knows, such as the port of its listener. */
 const refreshMs = 600_000;
 const firstRetryMs = 15_000;
+/** Longer than any change of master. */
+const maxPostponements = 12;
 const timeoutMs = 120_000;
 const connectMs = 3000;
 
@@ -52,8 +56,9 @@ const inputSettings = [
 export interface ProxyUpdatesOptions {
   readonly nodeName: string;
   readonly worker: Pick<Worker, 'isDrill'>;
-  readonly sources: WorkerSources;
-  readonly settings: () => Pick<Settings, 'hostSetup' | 'dataDirectory'>;
+  readonly ownConninfo: string;
+  readonly server: Pick<LocalServer, 'nodes'>;
+  readonly settings: () => Pick<Settings, 'dataDirectory'>;
   readonly situation: () => Situation;
   readonly sessionOnMaster: SharedSession;
   readonly masterConninfo: () => string | null;
@@ -68,10 +73,13 @@ export class ProxyUpdates {
   isManaging = false;
   pool: PoolLimits | null = null;
   faults: readonly FailedCheck[] = [];
+  /** The last one that was found. */
+  masterConninfo = '';
   readonly #options: ProxyUpdatesOptions;
   /** What the last update has seen, and until when it counts. */
   #last = { inputs: '', until: 0 };
   #failures = 0;
+  #postponements = 0;
 
   constructor(options: ProxyUpdatesOptions) {
     this.#options = options;
@@ -85,16 +93,20 @@ export class ProxyUpdates {
       this.#last = { inputs: '', until: 0 };
       onChange();
     }
-    if (saved === null || !situation().isCalm) return 'idle';
+    const { view, state } = situation();
+    if (saved === null || view.masterLeaves || state.name === 'standby:electing') return 'idle';
     const ofCluster = await this.#readInputs(withSession).catch((error: unknown) => {
       // Other findings report a master that does not answer.
       if (['denied', 'broken'].includes(readFailureOf(error).cause)) throw error;
     });
     if (ofCluster === undefined) return 'idle';
     const inputs = async (): Promise<string> => `${ofCluster} ${saved} ${await fileStamps()}`;
-    if ((await inputs()) === this.#last.inputs && performance.now() < this.#last.until) return 'idle';
+    const hasChanged = (await inputs()) !== this.#last.inputs;
+    if (!hasChanged && performance.now() < this.#last.until) return 'idle';
     const result = await this.#update();
+    this.#postponements = result.state === 'postponed' && hasChanged ? this.#postponements + 1 : 0;
     if (result.state === 'postponed') {
+      if (this.#postponements === maxPostponements) this.#take(result);
       logger.debug(`the update of the proxies is postponed: ${result.why}`);
       return 'idle';
     }
@@ -118,15 +130,16 @@ export class ProxyUpdates {
       logger.warn(`${text}; ${fix}`);
       this.faults = [{ node: nodeName, topic: updateTopic, text, fix, isOfHost: true }];
     }
-    if (result.state !== 'current' || result.changes.includes('HAProxy')) onReload();
+    if (result.state === 'current' ? result.changes.includes('HAProxy') : result.state === 'failed')
+      onReload();
     onChange();
   }
 
-  /** The text of root's options. Null unless the cluster and that file both want this worker to manage the proxies. */
+  /** The text of root's options. Null unless they hand the proxies to this worker. */
   async #savedOptions(): Promise<string | null> {
     const { worker, settings } = this.#options;
-    const { hostSetup, dataDirectory } = settings();
-    if (!hostSetup.includes('pool') || dataDirectory === null || worker.isDrill()) return null;
+    const { dataDirectory } = settings();
+    if (dataDirectory === null || worker.isDrill()) return null;
     const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
     const dropIn = await read(haproxyService.dropIn);
     const folder = installedProxyFolder(() => dropIn);
@@ -139,23 +152,30 @@ export class ProxyUpdates {
     return named === own ? text : null;
   }
 
+  /** The pool also serves clients while this node's own server is down, and the worker then knows no master. */
   async #readInputs(withSession: WithSession): Promise<string | undefined> {
-    const { situation, sessionOnMaster, masterConninfo } = this.#options;
+    const { nodeName, ownConninfo, server, situation, sessionOnMaster, masterConninfo } = this.#options;
     const read = async (client: pg.Client): Promise<string | undefined> =>
       (await queryRows<{ inputs: string }>(client, inputsSql, [inputSettings]))[0]?.inputs;
-    if (situation().isMaster) return withSession(read);
-    const master = masterConninfo();
-    return master === null
-      ? undefined
+    const { isMaster, isServing } = situation();
+    const known = isServing ? masterConninfo() : null;
+    const master = isMaster ? ownConninfo : (known ?? (await findMaster(server.nodes(), nodeName)).conninfo);
+    this.masterConninfo = master;
+    return isMaster
+      ? withSession(read)
       : sessionOnMaster.use((session) => session.run(master, connectMs, read));
   }
 
   async #update(): Promise<UpdateResult> {
+    const request: UpdateRequest = {
+      conninfo: this.masterConninfo,
+      dataDirectory: this.#options.settings().dataDirectory ?? '',
+    };
     const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'update-proxies'], {
       timeoutMs,
       readsAll: true,
       cwd: process.cwd(),
-      environment: sourcesEnvironment(this.#options.sources),
+      environment: { [requestVariable]: JSON.stringify(request) },
     });
     const line = /^\{"state":.*$/m.exec(result.output)?.[0];
     if (result.ok && line !== undefined) return JSON.parse(line);

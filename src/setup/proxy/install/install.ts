@@ -10,6 +10,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../term
 import { printStderr } from '../../../terminal/output.js';
 import { messageOf } from '../../../text/error-text.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../../host/plan.js';
+import { unitProperty } from '../../units/services.js';
 import { type ClusterAccess, clusterAccessOf } from '../cluster-access.js';
 import { makeManagedFolders } from '../managed/manager.js';
 import { tryUpdateLock } from '../managed/update-lock.js';
@@ -199,10 +200,13 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
   if (hasNewDropIn || units.some(({ isEnabled, isStale }) => !isEnabled || isStale))
     steps.push({
       text: `let systemd start ${units.map(({ service }) => service.title).join(' and ')} after a crash and a boot`,
-      run: async () => {
-        await changes.enable(units);
-        if (manager !== null) await refuseRootUser(programs);
-      },
+      run: () => changes.enable(units),
+    });
+  if (manager !== null)
+    steps.push({
+      text: 'check that systemd runs neither program as root',
+      isTest: true,
+      run: () => refuseRootUser(programs),
     });
   steps.push(...activation(haproxy), ...(pool === null ? [] : activation(pool)), {
     text: `log in on the master through HAProxy${pool === null ? '' : ' and through the pool'}`,
@@ -228,9 +232,12 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
 /** Comes before either program loads a file that the server's user can write. */
 async function refuseRootUser(programs: readonly Program[]): Promise<void> {
   for (const { service } of programs.map(({ unit }) => unit))
-    if ((lookUpAccount((await readUnit(service)).user)?.uid ?? 0) === 0)
-      throw refused(`another drop-in lets systemd start ${service.title} as root`, [
-        `See systemctl cat ${service.name}, and remove its line User=.`,
+    if (
+      (lookUpAccount((await readUnit(service)).user)?.uid ?? 0) === 0 ||
+      (await unitProperty(service.unit, 'PermissionsStartOnly')) === 'yes'
+    )
+      throw refused(`another drop-in lets systemd start or reload ${service.title} as root`, [
+        `See systemctl cat ${service.name}, and remove its line User= or PermissionsStartOnly=.`,
       ]);
 }
 

@@ -1,9 +1,10 @@
 /** Lets the installed programs judge the new files, before any of them is in place. */
 
-import { mkdtempSync } from 'node:fs';
+import { mkdtempSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Account } from '../../../process/accounts.js';
+import { withRightsOf } from '../../../process/change-user.js';
 import { nearestExisting } from '../../../process/disk/free-space.js';
 import { removeEntry, replaceFile } from '../../../process/files/durable.js';
 import { type CommandResult, runProgram } from '../../../process/run-command.js';
@@ -20,7 +21,8 @@ async function inScratchFolder<T>(work: (folder: string) => Promise<T>): Promise
   try {
     return await work(folder);
   } finally {
-    removeEntry(folder);
+    // The folder may have been given to a user, who could put a link into root's way.
+    withRightsOf(statSync(folder), () => removeEntry(folder));
   }
 }
 

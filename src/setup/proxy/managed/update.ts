@@ -8,11 +8,13 @@ import type { Session } from '../../../cluster/connection/session.js';
 import { workerStateOf } from '../../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { pollUntil } from '../../../poll-until.js';
+import { classifyFailure } from '../../../postgres/client/failure.js';
+import { askConsole } from '../../../postgres/upkeep/pool-closure.js';
 import {
   examineConsole,
   pausedAlready,
   sendBetweenLogins,
-  show,
+  withConsole,
 } from '../../../postgres/upkeep/pool-console.js';
 import { accountOwning } from '../../../process/accounts.js';
 import { switchUser } from '../../../process/change-user.js';
@@ -21,10 +23,14 @@ import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { installedProxyFolder } from '../../../process/systemd/proxy-units.js';
 import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
 import { askHaproxy, loadedDescription } from '../../../proxy/haproxy-control.js';
-import { type PoolLimits, type UpdateResult, workerFiles } from '../../../proxy/managed.js';
+import {
+  type PoolLimits,
+  requestVariable,
+  type UpdateRequest,
+  type UpdateResult,
+  workerFiles,
+} from '../../../proxy/managed.js';
 import { hasLoaded, iniSettings, type ShownSetting } from '../../../proxy/pool-reload.js';
-import { loadSettings } from '../../../settings/load.js';
-import { inheritedRequest } from '../../../settings/worker-sources.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print } from '../../../terminal/output.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
@@ -58,22 +64,19 @@ const postpone = (error: unknown): never => {
 };
 
 export async function runUpdateProxies(): Promise<ExitCode> {
-  const sources = inheritedRequest();
-  if (sources === null)
+  const request = process.env[requestVariable];
+  if (request === undefined)
     throw wrongUsage('only a worker runs this command', ['Run pgkeeper proxy-config --install.']);
-  const result = await loadSettings(sources)
-    .catch(postpone)
-    .then(({ ownConninfo, dataDirectory }) => update(ownConninfo, dataDirectory ?? ''))
-    .catch((error: unknown): UpdateResult => {
-      const hints = error instanceof CommandFailure ? error.hints.slice(0, 1) : [];
-      const why = [maskedMessageOf(error), ...hints].join(': ');
-      return { state: error instanceof Postponed ? 'postponed' : 'failed', why };
-    });
+  const result = await update(JSON.parse(request)).catch((error: unknown): UpdateResult => {
+    const hints = error instanceof CommandFailure ? error.hints.slice(0, 1) : [];
+    const why = [maskedMessageOf(error), ...hints].join(': ');
+    return { state: error instanceof Postponed ? 'postponed' : 'failed', why };
+  });
   print(JSON.stringify(result));
   return exitCodes.done;
 }
 
-async function update(conninfo: string, dataDirectory: string): Promise<UpdateResult> {
+async function update({ conninfo, dataDirectory }: UpdateRequest): Promise<UpdateResult> {
   if (isRoot()) {
     const owner = accountOwning(dataDirectory);
     if (owner === null) throw new Error(`${dataDirectory} has no ordinary owner`);
@@ -174,19 +177,28 @@ function runningDescription(): Promise<string | null | undefined> {
   );
 }
 
+/** None if PgBouncer does not run. */
+function runningSettings(login: string): Promise<readonly ShownSetting[]> {
+  return withConsole(login, 'pgkeeper', (client) => askConsole<ShownSetting>(client, 'SHOW CONFIG')).catch(
+    (error: unknown) =>
+      classifyFailure(error).kind === 'refused'
+        ? []
+        : Promise.reject(new Error(`PgBouncer's console does not answer: ${maskedMessageOf(error)}`)),
+  );
+}
+
 async function updateWith(plan: Plan): Promise<UpdateResult> {
   const { found, files, master, pool } = plan;
   const stale = [...files.texts].filter(([path, text]) => readFileOrEmpty(path) !== text);
   const isStale = (path: string): boolean => stale.some(([one]) => one === path);
   const running = await runningDescription();
-  const shown = pool === null ? [] : await show<ShownSetting>(pool.login, 'CONFIG');
+  // A pool that does not answer must not keep HAProxy from learning of a node.
+  const settings = pool === null ? [] : await runningSettings(pool.login).catch((error: Error) => error);
+  const shown = settings instanceof Error ? [] : settings;
   const reloads: Reloads = {
     haproxy: running !== undefined && running !== files.description,
-    pool:
-      shown.length > 0 &&
-      (isStale(workerFiles.poolSettings) ||
-        isStale(workerFiles.poolRules) ||
-        !hasLoaded(shown, pool?.ini ?? '')),
+    // A server_check_query of --set hides the checksum.
+    pool: shown.length > 0 && (isStale(workerFiles.poolSettings) || !hasLoaded(shown, pool?.ini ?? '')),
   };
   if (reloads.haproxy || reloads.pool) {
     // A reloaded HAProxy has forgotten the last master.
@@ -209,6 +221,7 @@ async function updateWith(plan: Plan): Promise<UpdateResult> {
     await reload(plan, reloads, null).catch(() => undefined);
     throw error;
   }
+  if (settings instanceof Error) throw settings;
   const changes = [
     ...(reloads.haproxy || isStale(workerFiles.haproxy) ? ['HAProxy'] : []),
     ...(reloads.pool || isStale(workerFiles.poolSettings) ? ['PgBouncer'] : []),
@@ -242,7 +255,7 @@ async function verify(plan: Plan, reloads: Reloads, hasHaproxy: boolean): Promis
   const { request, found, host, master, pool } = plan;
   if (reloads.haproxy) await verifyWritePort(master, { host, port: request.writePort }, stepTimeoutMs);
   if (pool === null || !reloads.pool) return;
-  if (!hasLoaded(await show<ShownSetting>(pool.login, 'CONFIG'), pool.ini))
+  if (!hasLoaded(await runningSettings(pool.login), pool.ini))
     throw new Error('PgBouncer has not loaded the new settings');
   if (hasHaproxy) await verifyPool(pool.login, found.facts.database, master.name, stepTimeoutMs);
 }

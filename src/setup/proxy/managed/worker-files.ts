@@ -2,9 +2,8 @@
 
 import { createHash } from 'node:crypto';
 import { proxyMark } from '../../../process/systemd/proxy-units.js';
-import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
+import { haproxyCfg, waitMsOf } from '../../../proxy/haproxy-cfg.js';
 import { poolEntryHost, workerFiles } from '../../../proxy/managed.js';
-import { waitLines } from '../../../proxy/pgbouncer-ini.js';
 import { poolAccessOf } from '../../../proxy/pool-access.js';
 import { sessionsPerPool, sessionsPerRole } from '../../../proxy/pool-share.js';
 import type { Inspection } from '../inspect.js';
@@ -28,6 +27,8 @@ export interface PoolFacts {
   readonly verifiesServers: boolean;
 }
 
+const checksumOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
+
 const heading = (reader: string): readonly string[] => [
   `${proxyMark}. ${reader}`,
   'The worker keeps that file current, and undoes edits. Give your own options to pgkeeper proxy-config --install.',
@@ -50,7 +51,7 @@ export function managedFiles(request: ProxyRequest, found: Inspection, pool: Poo
       isUnprivileged: true,
       lines: [...(poolPort === null ? [] : [poolEntry]), ...lines, ...more],
     });
-  const description = `pgkeeper ${createHash('sha256').update(cfgWith([])).digest('hex').slice(0, 16)}`;
+  const description = `pgkeeper ${checksumOf(cfgWith([]))}`;
   const texts = new Map([
     [workerFiles.nodes, `${JSON.stringify(nodes, null, 2)}\n`],
     [workerFiles.haproxy, cfgWith([`global: description ${description}`])],
@@ -66,6 +67,7 @@ function poolFiles(
 ): readonly (readonly [string, string])[] {
   const { authType, tlsMode, rules } = poolAccessOf(facts);
   const perDatabase = Math.ceil(sessions / 2);
+  const waitSeconds = Math.max(120, Math.ceil((2 * waitMsOf(failoverMs)) / 1000));
   const comment = (sign: string, path: string): string =>
     heading(`PgBouncer reads ${path}.`)
       .map((line) => `${sign} ${line}\n`)
@@ -74,14 +76,17 @@ function poolFiles(
 auth_hba_file = ${workerFiles.poolRules}
 client_tls_sslmode = ${tlsMode}
 server_tls_sslmode = ${verifiesServers ? 'verify-ca' : tlsMode}
-${waitLines(failoverMs)}
+; A login may wait for a free session as long as a query does.
+server_connect_timeout = ${waitSeconds}
+client_login_timeout = ${waitSeconds}
 ; All databases share ${sessions} sessions. While several are busy, the worker lowers these values in the running pool.
 max_db_connections = ${perDatabase}
 default_pool_size = ${sessionsPerRole(perDatabase)}
 `;
+  const mark = `; The checksum shows which files the running pool has loaded.\nserver_check_query = select 1 -- ${checksumOf(settings + rules.join())}\n`;
   return [
     [workerFiles.poolRules, comment('#', workerFiles.poolRules) + rules.map((line) => `${line}\n`).join('')],
-    [workerFiles.poolSettings, comment(';', workerFiles.poolSettings) + settings],
+    [workerFiles.poolSettings, comment(';', workerFiles.poolSettings) + settings + mark],
   ];
 }
 
