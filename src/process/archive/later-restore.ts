@@ -2,7 +2,7 @@
  * Finds out whether a restored cluster has taken the place of one that `pgkeeper stop` has stopped. The repository
  * shows that even while the new nodes are down, because a restore stamps the history file of its timeline.
  */
-import { existsSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { shellWord } from '../../text/shell-word.js';
 import { readControlFile, readIdentity } from '../control-file.js';
@@ -35,10 +35,11 @@ export async function findLaterRestore(dataDirectory: string): Promise<LaterRest
   });
   const newest = (await repository.backups(readIdentity(dataDirectory).systemIdentifier)).at(-1);
   if (newest === undefined) return null;
-  const own = readControlFile(dataDirectory).timeline;
+  const { timeline: ofCheckpoint, minRecovery } = readControlFile(dataDirectory);
+  const own = Math.max(ofCheckpoint, minRecovery?.timeline ?? 0);
   for (const [name, archivedAt] of await repository.list(newest.repo, newest.archive)) {
     const timeline = /^[0-9A-F]{8}\.history$/.test(name) ? Number.parseInt(name, 16) : 0;
-    if (timeline <= own || existsSync(join(dataDirectory, 'pg_wal', name))) continue;
+    if (timeline <= own) continue;
     // The operator has given an earlier restore up, and has returned to these data.
     if (archivedAt + maxClockErrorMs < stoppedAt) continue;
     const path = shellWord(`${newest.archive}/${name}`);
