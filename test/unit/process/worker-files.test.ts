@@ -33,7 +33,7 @@ test('each operation has its list of files', () => {
   assertFiles(
     filesWhere('rewind', 'keep'),
     `addresses archive guard no-archive nodes run.json run.ca stale stderr unfinished upgrade
-    first-start.conf private.conf run.conf set.conf password.key lines.json`,
+    first-start.conf private.conf run.conf set.conf memory.conf password.key lines.json`,
   );
   assertFiles(
     filesWhere('sqlCopy', 'skip'),
@@ -75,7 +75,7 @@ test('a restore removes known and unknown pgkeeper files, but no configuration',
   const removed = removedByRestore(entries);
   assertFiles(
     entries.filter((name) => !removed.includes(name)),
-    'first-start.conf private.conf run.conf set.conf included new.conf base',
+    'first-start.conf private.conf run.conf set.conf memory.conf included new.conf base',
   );
 });
 
@@ -105,7 +105,7 @@ const otherNames: readonly string[] = [
   'pgkeeper-retention.conf',
   // Not files.
   'pgkeeper-backup pgkeeper-disk-probe pgkeeper-fetch pgkeeper-no-server pgkeeper-stays pgkeeper.node_info_seqno_seq',
-  'pgkeeper-volume-lock',
+  'pgkeeper-volume-lock pgkeeper-pool',
 ].flatMap((names) => names.split(' '));
 
 function filesUnder(folder: string): readonly string[] {
