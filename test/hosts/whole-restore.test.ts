@@ -72,6 +72,7 @@ async function assertComplete(prices: readonly number[], oldBackup: string): Pro
       prices,
     );
     assert.equal(await sql(host, 'show pg_keeper.event_mode'), 'pager');
+    assert.notEqual(await sql(host, 'show shared_buffers'), '128MB');
     await cluster.assertInUnit(host);
   }
   await cluster.onAll((host) => host.run(`rm -f ${pages}`));

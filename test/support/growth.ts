@@ -64,12 +64,14 @@ export class PoolLoad {
 }
 
 export interface Growth {
+  /** Declares a case, after which the cluster must be whole, and no client of a pool may have had an error. */
+  readonly step: (name: string, work: () => Promise<void>) => unknown;
   readonly cluster: PackagedCluster;
   readonly load: PoolLoad;
 }
 
 /** `setUp` turns three empty hosts into a cluster with the guide's role and table, and adds a client to each pool. */
-export function testGrowth(title: string, setUp: (growth: Growth) => Promise<void>): void {
+export function testGrowth(title: string, setUp: (growth: Growth) => Promise<void>): Growth {
   const [cluster, load] = [new PackagedCluster(), new PoolLoad()];
   let n4: SystemdHost;
   after(() => load.stop());
@@ -102,7 +104,7 @@ export function testGrowth(title: string, setUp: (growth: Growth) => Promise<voi
     n4 = cluster.named('n4');
     cluster.hosts = cluster.hosts.slice(0, 3);
     await cluster.onAll(prepareEmptyHost);
-    await setUp({ cluster, load });
+    await setUp({ cluster, load, step });
     for (const host of cluster.hosts) assert.doesNotMatch(await host.run('ps -o user= -C haproxy'), /root/);
   });
 
@@ -148,4 +150,6 @@ export function testGrowth(title: string, setUp: (growth: Growth) => Promise<voi
     await load.assertSound(n3);
     await n3.run('systemctl start pgkeeper');
   });
+
+  return { cluster, load, step };
 }

@@ -21,6 +21,7 @@ import { findDataDirectory, localConninfo } from '../../process/data-directory.j
 import { localPlatform } from '../../process/platform.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { openGivenFiles } from '../../terminal/given-files.js';
+import { printStderr } from '../../terminal/output.js';
 import { firstConninfo, loginTestTimeoutMs } from './ask-password.js';
 import { dataPathsInEnvironment, dataPathsOnHost } from './local-data-paths.js';
 import { splitHosts } from './session.js';
@@ -50,12 +51,29 @@ export async function becomeOwnerIfNeeded(command: Command): Promise<void> {
     mayReadProgram() ? loginOf(server, given, kind, startsServer) : null,
   );
   if (login === null) return;
+  await actingAs(server.owner, () => dropForeignPassword(server, login));
   openGivenFiles(command.opts());
   // This command writes to a folder of root's choice, so it takes the owner's rights only while it asks the servers.
   if (command.name() === 'proxy-config') command.setOptionValue('actsAs', server.owner);
   else switchUser(server.owner);
   // The keywords of -d override the other flags.
   command.setOptionValue('dbname', login);
+}
+
+/**
+ * PGPASSWORD comes before the workers' password file, so an application's would make every other node look unreachable.
+ * `login` is that of this command, which may need the variable.
+ */
+async function dropForeignPassword({ workerConninfo }: LocalServer, login: string): Promise<void> {
+  const [password, passfile] = [process.env['PGPASSWORD'], keywordOf(workerConninfo, 'passfile')];
+  if (!password || passfile === undefined) return;
+  const asWorker = withKeywords(login, { user: keywordOf(workerConninfo, 'user') ?? null, passfile });
+  if ((await tryLogin(asWorker)).kind !== 'auth') return;
+  delete process.env['PGPASSWORD'];
+  const trials = [await tryLogin(asWorker), await tryLogin(login)];
+  if (trials.every(({ kind }) => kind === 'logged-in'))
+    printStderr("note: PGPASSWORD is not the workers' password, so this command ignores it");
+  else process.env['PGPASSWORD'] = password;
 }
 
 /** Under `pgkeeper run`, a command that names no role takes that of the workers if the client rules refuse its own. */

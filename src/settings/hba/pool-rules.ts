@@ -29,7 +29,7 @@ export const runPools = '--pools';
 export interface PoolRule {
   readonly type: string;
   readonly network: string;
-  /** Null without the comment, as `proxy-config` writes the line. */
+  /** Null without the comment, as `proxy-config` wrote the line before release 0.9.0. */
   readonly pool: string | null;
 }
 
@@ -38,9 +38,11 @@ const markPattern = new RegExp(`${mark} (\\S+)\\s*$`);
 
 export const networkOf = (address: string): string => `${address}/${address.includes(':') ? 128 : 32}`;
 
+export const withPoolMark = (line: string, pool: string): string => `${line} ${mark} ${pool}`;
+
 export function formatPoolRule({ type, network, pool }: PoolRule, database: string): string {
   const rule = `${type} ${wordOf(database)} ${poolRole} ${network} scram-sha-256`;
-  return pool === null ? rule : `${rule} ${mark} ${pool}`;
+  return pool === null ? rule : withPoolMark(rule, pool);
 }
 
 /** Null for a line that pgkeeper would not write. */

@@ -19,7 +19,7 @@ const heading = "# pgkeeper has sized these for this host's memory. A value in a
 /** initdb writes its default into the sample's line, and keeps the comment. */
 const initdbLine = /^shared_buffers = 128MB\s+# min 128kB\s*$/;
 
-const memoryFileOf = (configFile: string): string => join(dirname(configFile), memoryFileName);
+export const memoryFileOf = (configFile: string): string => join(dirname(configFile), memoryFileName);
 
 /** A running server shows the limit of its unit. Without a unit, the server inherits that of this command. */
 export function memoryOfServer(dataDirectory: string): number {

@@ -33,9 +33,17 @@ interface Server {
 
 /** `given` has the values of --set. */
 export async function planMemory(server: Server, given: SettingValues): Promise<MemoryPlan> {
-  const { dataDirectory, directory, owner, facts } = server;
+  const { dataDirectory, directory, owner } = server;
   const hasNeverRun = !existsSync(join(dataDirectory, 'postmaster.opts'));
   if (directory !== null && !hasNeverRun && !(await isUnused(directory, owner))) return noSizing;
+  return sizesFor(server, given);
+}
+
+/** For a server whose postgresql.conf has had no tuning. */
+export function sizesFor(
+  { dataDirectory, directory, facts }: Omit<Server, 'owner'>,
+  given: SettingValues,
+): MemoryPlan {
   const others = otherServers(dataDirectory);
   if (others.length > 0)
     return {

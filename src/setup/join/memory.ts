@@ -22,14 +22,12 @@ export function planMemoryOfCopy(
   const theirs = lastValues(master.filter(isSized));
   const chosen = { ...lastValues(master.filter((one) => !isSized(one))), ...given };
   const memory = memoryOfServer(dataDirectory);
-  const sizes = fittedSizes(
-    theirs,
-    memorySizes(memory, parseInteger(chosen['max_connections'] ?? '') || 100),
-  );
+  const connections = parseInteger(chosen['max_connections'] ?? '') || 100;
+  const sizes = fittedSizes(theirs, memorySizes(memory, connections));
   const overridden = [...Object.keys(chosen), ...chosenNames(kept)];
   const lowered = Object.entries(sizes).filter(
     ([name, size]) => size !== theirs[name] && !overridden.includes(name),
   );
-  const note = `this host has only ${formatBytes(memory)} of memory, so it gets lower values than the master: ${formatSizes(Object.fromEntries(lowered))}`;
+  const note = `with ${formatBytes(memory)} of memory for ${connections} connections, this host gets lower values than the master: ${formatSizes(Object.fromEntries(lowered))}`;
   return { sizes, notes: lowered.length === 0 ? [] : [note] };
 }

@@ -3,8 +3,10 @@
 import { isIP } from 'node:net';
 import { isatty } from 'node:tty';
 import { ConnectionFailure, connect, type Session, withSession } from '../../cluster/connection/session.js';
+import { leadsHere } from '../../cluster/connection/this-host.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { isLoopback, isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { passwordIn, resolveKeywords, typedConninfo } from '../../postgres/client/connection-parameters.js';
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
@@ -88,7 +90,14 @@ function missingRules(message: string, user: string): readonly string[] {
 const isRefusedLogin = (error: unknown): error is ConnectionFailure =>
   error instanceof ConnectionFailure && error.kind === 'auth';
 
-const isWrongPassword = (error: unknown): boolean => isRefusedLogin(error) && !/pg_hba/.test(error.message);
+/** A login is tried with and without TLS, and the rules usually admit only one of both. */
+const isWrongPassword = (error: unknown): boolean =>
+  isRefusedLogin(error) && error.message.split('; other attempt: ').some((one) => !/pg_hba/.test(one));
+
+async function isOwnHost(conninfo: string): Promise<boolean> {
+  const { host } = parseTarget(conninfo);
+  return !isLoopback(host) && !isSocketHost(host) && (await leadsHere(host)) === true;
+}
 
 /** A pasted password often has a space at one end. A password may also really have one, so that is tried first. */
 async function logInAtPrompt(from: string, user: string): Promise<Session> {
@@ -113,6 +122,10 @@ async function logIn(options: JoinOptions, stored: string | undefined): Promise<
       return logInAtPrompt(from, user);
     });
   } catch (error) {
+    if (error instanceof ConnectionFailure && error.kind === 'refused' && (await isOwnHost(from)))
+      throw new ConnectionFailure(error.kind, error.message, [
+        'That address belongs to this host. Give --from the address of a node that is in the cluster now.',
+      ]);
     if (!isRefusedLogin(error)) throw error;
     const hints = isWrongPassword(error)
       ? [

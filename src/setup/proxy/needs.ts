@@ -3,6 +3,7 @@
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { isOwnPool, poolRole } from '../../postgres/upkeep/pool-login.js';
 import { missingClientRules, missingPoolRules } from '../../proxy/client-rules.js';
+import { withPoolMark } from '../../settings/hba/pool-rules.js';
 import { splitConsoles } from '../../settings/pgbouncer.js';
 import { type ClusterChanges, consoleAt } from './changes.js';
 import type { Written } from './files.js';
@@ -27,7 +28,7 @@ export function registeredPools({ consoles }: Inspection): readonly string[] {
   return splitConsoles(consoles).filter(isOwnPool).map(formatHostPort);
 }
 
-export function preparationsOf(found: Inspection, { pool }: Written): readonly Need[] {
+export function preparationsOf(request: ProxyRequest, found: Inspection, { pool }: Written): readonly Need[] {
   const needs: Need[] = [];
   if (found.lacksListeners)
     needs.push({
@@ -41,10 +42,13 @@ export function preparationsOf(found: Inspection, { pool }: Written): readonly N
       make: (changes) => changes.installLogin(pool.password),
     });
   const lines = missingPoolRules(found.facts);
+  const place = consoleOf(request, found);
+  // With its pool's name, `hba --file` removes the rule once that pool is retired.
+  const marked = lines.map((line) => (place === null ? line : withPoolMark(line, formatHostPort(place))));
   if (lines.length > 0)
     needs.push({
       text: `add the client rule "${lines.join('" and "')}"`,
-      make: (changes) => changes.addRules(lines),
+      make: (changes) => changes.addRules(marked),
     });
   return needs;
 }

@@ -27,7 +27,12 @@ export async function runProxyConfig(
   if (removePool !== undefined) {
     const removed = await changing((changes) => changes.unregister(removePool));
     if (options.json === true) printJson({ removed });
-    else print(removed ? `${removePool} is no longer paused in a switchover` : 'no pool is registered');
+    else
+      print(
+        removed
+          ? `the pool ${removePool} is removed from the cluster. If it still runs, stop it on its host: systemctl disable --now pgbouncer`
+          : 'no pool is registered',
+      );
     return exitCodes.done;
   }
   if (options.renewPools === true)
@@ -51,7 +56,10 @@ export async function runProxyConfig(
   const pool = consoleOf(request, found);
   const wasRegistered = pool !== null && registeredPools(found).includes(formatHostPort(pool));
   const registration = pool === null || wasRegistered ? null : registrationOf(pool);
-  const needs = [...preparationsOf(found, written), ...(registration === null ? [] : [registration])];
+  const needs = [
+    ...preparationsOf(request, found, written),
+    ...(registration === null ? [] : [registration]),
+  ];
   const progress: Progress = { applied: [], open: [], manual: manualNeedsOf(request, found) };
   if (options.apply !== true) progress.open.push(...needs.map(({ text }) => ({ text, details: [] })));
   else if (needs.length > 0)

@@ -1,4 +1,6 @@
 /** The steps by which a restored node takes the old cluster's place, and gets its pool. */
+
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Session } from '../../cluster/connection/session.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
@@ -8,6 +10,7 @@ import { withRightsOf } from '../../process/change-user.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { readIdentity } from '../../process/control-file.js';
 import { settingsOfServer } from '../../process/start-configuration.js';
+import { formatSizes } from '../../settings/memory-sizes.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -18,9 +21,11 @@ import { reuseFlag } from '../backup/decision.js';
 import { PgBackRest } from '../backup/pgbackrest.js';
 import { prepareSetup } from '../backup/preparation.js';
 import { clusterSteps, hostSteps } from '../backup/steps.js';
+import { memoryFileOf, writeMemoryFile } from '../host/memory-file.js';
 import { makeDataDirectory } from '../host/new-server.js';
 import type { Step } from '../host/plan.js';
 import { withSuperuser } from '../host/superuser.js';
+import { sizesFor } from '../init/memory.js';
 import { directoryAt, isRunning } from '../node/local-server.js';
 import { type PoolPlan, planNodePool } from '../proxy/node-pool.js';
 import { readBackupNodes } from './backup-nodes.js';
@@ -61,6 +66,17 @@ export class Continuation {
     return this.#continues ? [{ text: 'check that no old node answers', run }] : [];
   }
 
+  /** A backup of Debian's layout lacks the sizes that `init --pooler` gave the old hosts. */
+  #sizeMemory(): void {
+    const { server, chosen, configFile } = this.#ready;
+    const { dataDirectory } = server;
+    if ([join(dataDirectory, 'postgresql.conf'), memoryFileOf(configFile)].some(existsSync)) return;
+    const { sizes } = sizesFor({ dataDirectory, directory: directoryAt(dataDirectory), facts: null }, chosen);
+    if (Object.keys(sizes).length === 0) return;
+    printStderr(`sizing the memory settings for this host: ${formatSizes(sizes)}`);
+    writeMemoryFile(configFile, dataDirectory, sizes);
+  }
+
   /** Call it when the node is configured, and before its server starts. */
   async prepareStart(): Promise<{ readonly returning: Returning; readonly warnings: readonly string[] }> {
     const { server, request, chosen, configFile, place, fileSteps } = this.#ready;
@@ -88,6 +104,7 @@ export class Continuation {
       });
     if (!isRunning(dataDirectory) && Object.keys(atStart).length > 0)
       changeConfiguration(join(dataDirectory, 'postgresql.auto.conf'), atStart);
+    if (hasPool && !isRunning(dataDirectory)) this.#sizeMemory();
     this.#returning = returning;
     const all = { ...atStart, ...later, ...chosen };
     const lacks = (...names: readonly string[]): boolean =>

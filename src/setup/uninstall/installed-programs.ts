@@ -54,8 +54,8 @@ function proxyLeftovers(read: Read): readonly string[] {
     const setting = (name: string): string | undefined =>
       new RegExp(`^${name} = (.+)$`, 'm').exec(read(poolService.configFile))?.[1];
     const host = setting('listen_addr') === '*' ? 'ADDRESS' : setting('listen_addr');
-    texts.push(
-      `if the cluster goes on without this host's pool, run on another node: pgkeeper proxy-config --remove-pool ${host}:${setting('listen_port')}`,
+    texts.unshift(
+      `if the cluster goes on without this host's pool, first run on another node: pgkeeper proxy-config --remove-pool ${host}:${setting('listen_port')}`,
     );
   }
   return texts;

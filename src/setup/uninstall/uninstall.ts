@@ -40,6 +40,7 @@ import {
   type InstalledServices,
   installedServices,
   removeServices,
+  systemctl,
 } from '../units/services.js';
 import { programLeftovers } from './installed-programs.js';
 import { leavingSteps, type Membership, readMembership, resetReplication, waitOrFail } from './leaving.js';
@@ -91,7 +92,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
     });
     const steps = [
       ...(saved === null ? [] : [save(saved)]),
-      ...leaving,
+      ...leaving.map((step) => (membership.isStandby ? withoutWorker(step, services) : step)),
       ...localSteps(session, membership, directory, services, timeoutMs),
     ];
     const endsCluster = !membership.isStandby && membership.isRegistered && membership.others.length > 0;
@@ -131,6 +132,21 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
     }
     return exitCodes.done;
   });
+}
+
+/** A worker that finds its node removed would alert the operator. It runs again if the step fails. */
+function withoutWorker(step: Step, { workers }: InstalledServices): Step {
+  if (workers.length === 0) return step;
+  const run = async (): Promise<void> => {
+    await systemctl('stop', ...workers);
+    try {
+      await step.run();
+    } catch (error) {
+      await systemctl('start', ...workers);
+      throw error;
+    }
+  };
+  return { ...step, run };
 }
 
 /** Without -d or a configured database, the registry is in the database to which the worker is connected. */

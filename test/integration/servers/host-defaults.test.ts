@@ -236,7 +236,7 @@ describe('the memory settings of init --pooler', { concurrency: false, skip }, (
     const joined = await joinSmaller(n1, n2, '');
     assert.match(
       joined,
-      /note: this host has only 1.0 GB .*: shared_buffers = 256MB, effective_cache_size = 768MB\n/,
+      /note: with 1.0 GB .*: shared_buffers = 256MB, effective_cache_size = 768MB\n/,
     );
     assert.doesNotMatch(joined, /not taken over/);
     assert.equal(await sql(n2, sizesSql), '256MB 768MB 70MB 7MB');

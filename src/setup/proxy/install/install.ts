@@ -82,7 +82,7 @@ export async function planInstall(
     }),
   );
   const steps = [
-    ...preparationsOf(found, files).map(stepOf),
+    ...preparationsOf(request, found, files).map(stepOf),
     ...hostSteps(prepared, access),
     ...[...removals, ...registration].map(stepOf),
   ];

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { proxyMark } from '../../../process/systemd/proxy-units.js';
+import { requiresTls } from '../../../proxy/client-rules.js';
 import { haproxyCfg, waitMsOf } from '../../../proxy/haproxy-cfg.js';
 import { poolEntryHost, workerFiles } from '../../../proxy/managed.js';
 import { poolAccessOf } from '../../../proxy/pool-access.js';
@@ -75,7 +76,7 @@ function poolFiles(
   const settings = `auth_type = ${authType}
 auth_hba_file = ${workerFiles.poolRules}
 client_tls_sslmode = ${tlsMode}
-server_tls_sslmode = ${verifiesServers ? 'verify-ca' : tlsMode}
+server_tls_sslmode = ${verifiesServers ? 'verify-ca' : requiresTls(facts) ? 'require' : 'prefer'}
 ; A login may wait for a free session as long as a query does.
 server_connect_timeout = ${waitSeconds}
 client_login_timeout = ${waitSeconds}
