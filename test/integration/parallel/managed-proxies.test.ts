@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
+import { managedProxyFolder } from '../../../src/process/systemd/proxy-units.js';
 import { childrenOf } from '../../../src/process/tcp-sockets.js';
 import { workerFiles } from '../../../src/proxy/managed.js';
 import { makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
@@ -260,6 +261,20 @@ describe('managed proxies', {
       await cluster.untilSettled('n1');
     });
   });
+
+  cluster.step('a removed directory is a finding, and --install repairs it', () =>
+    underLoad(async () => {
+      rmSync(host.inside(managedProxyFolder), { recursive: true });
+      await cluster.untilPrinted(master, 'status', /could not update its host's proxies.*control socket/);
+      await run(0, ['proxy-config', '--install', '--restart']);
+      await until(
+        'the finding has ended',
+        async () => !/could not update/.test(await run(0, ['status'])),
+        minuteMs,
+        1000,
+      );
+    }),
+  );
 
   cluster.step('a drop-in that would start HAProxy as root is refused', async () => {
     const override = '/etc/systemd/system/haproxy.service.d/override.conf';

@@ -5,6 +5,7 @@ import { pollUntil } from '../../../poll-until.js';
 import { renewPoolSessions } from '../../../postgres/upkeep/pool-console.js';
 import { lookUpAccount } from '../../../process/accounts.js';
 import { replaceFile } from '../../../process/files/durable.js';
+import { managedProxyFolder } from '../../../process/systemd/proxy-units.js';
 import { askYesNo } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
@@ -12,7 +13,7 @@ import { messageOf } from '../../../text/error-text.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../../host/plan.js';
 import { unitProperty } from '../../units/services.js';
 import { type ClusterAccess, clusterAccessOf } from '../cluster-access.js';
-import { makeManagedFolders } from '../managed/manager.js';
+import { lacksManagedFolders, makeManagedFolders } from '../managed/manager.js';
 import { tryUpdateLock } from '../managed/update-lock.js';
 import {
   consoleOf,
@@ -164,7 +165,7 @@ function interruptionOf({ haproxy, pool, directClients }: Prepared): string | nu
   if (pool?.action === 'restart' && clients > 0)
     return `PgBouncer has ${counted(clients)} and must restart, because ${whyRestart}`;
   return haproxy.action === 'restart' && directClients > 0
-    ? `HAProxy has ${counted(directClients)} besides the pool and must restart, because a reload does not change its user`
+    ? `HAProxy has ${counted(directClients)} besides the pool and must restart, because a reload changes neither its user nor its control socket`
     : null;
 }
 
@@ -188,13 +189,12 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
       isTest: true,
       run: () => refuseUnseenMaster(found.nodes, master.name),
     });
+  if (manager !== null && lacksManagedFolders())
+    steps.push({ text: `make ${managedProxyFolder} for the worker`, run: () => makeManagedFolders(manager) });
   if (writes.length > 0)
     steps.push({
       text: `write ${[...new Set(writes.map(({ path }) => path))].join(', ')}`,
-      run: () => {
-        if (manager !== null) makeManagedFolders(manager);
-        changes.write(writes);
-      },
+      run: () => changes.write(writes),
     });
   const hasNewDropIn = writes.some(({ path }) => units.some(({ service }) => service.dropIn === path));
   if (hasNewDropIn || units.some(({ isEnabled, isStale }) => !isEnabled || isStale))

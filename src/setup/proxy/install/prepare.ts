@@ -1,5 +1,6 @@
 /** Decides what `proxy-config --install` must do, and makes every check that it can make beforehand. It changes nothing. */
 
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { withSession } from '../../../cluster/connection/session.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
@@ -283,8 +284,10 @@ async function prepareHaproxy(unit: Unit, context: Context): Promise<Program> {
   refuseOtherConfig(unit);
   refuseUsedPort(unit, write, '--write-port');
   refuseUsedPort(unit, read, '--read-port');
-  // A reload changes neither the user nor the file of a running HAProxy.
-  const action = actionFor(unit, isLoaded, runsManaged(unit) !== (manager !== null));
+  // A reload changes neither the user nor the file of a running HAProxy, and brings no control socket back.
+  const needsRestart =
+    manager === null ? runsManaged(unit) : !runsManaged(unit) || !existsSync(controlSocket);
+  const action = actionFor(unit, isLoaded, needsRestart);
   if (action !== 'none') {
     await validateHaproxy(unit, files.contents.get('haproxy.cfg') ?? '');
     if (!found.lacksListeners) await refuseUnseenMaster(found.nodes, master.name);

@@ -55,6 +55,11 @@ function localNode(nodes: readonly string[]): Omit<Manager, 'haproxyUser'> | nul
   return null;
 }
 
+export const lacksManagedFolders = (): boolean =>
+  [workerFolder, controlFolder].some(
+    (path) => lstatSync(path, { throwIfNoEntry: false })?.isDirectory() !== true,
+  );
+
 /** Both lie in a folder of root's, so the server's user cannot put a link in their place. */
 export function makeManagedFolders({ owner, haproxyUser }: Manager): void {
   makeFolder(managedProxyFolder, 0o755);

@@ -21,6 +21,7 @@ import { switchUser } from '../../../process/change-user.js';
 import { hasCode } from '../../../process/files/access.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { installedProxyFolder } from '../../../process/systemd/proxy-units.js';
+import { listensAt, tcpSockets } from '../../../process/tcp-sockets.js';
 import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
 import { askHaproxy, loadedDescription } from '../../../proxy/haproxy-control.js';
 import {
@@ -169,12 +170,15 @@ function formerNodes(): readonly ProxyNode[] {
 }
 
 /** Undefined if HAProxy does not run. systemd then starts it with the file that it finds. */
-function runningDescription(): Promise<string | null | undefined> {
-  return loadedDescription().catch((error: unknown) =>
-    hasCode(error, 'ENOENT', 'ECONNREFUSED')
-      ? undefined
-      : Promise.reject(new Error(`HAProxy does not answer on its control socket: ${maskedMessageOf(error)}`)),
-  );
+function runningDescription({ host, request }: Plan): Promise<string | null | undefined> {
+  return loadedDescription().catch(async (error: unknown) => {
+    if (
+      hasCode(error, 'ENOENT', 'ECONNREFUSED') &&
+      !tcpSockets().some((one) => listensAt(one, host, request.writePort))
+    )
+      return undefined;
+    throw new Error(`HAProxy does not answer on its control socket: ${maskedMessageOf(error)}`);
+  });
 }
 
 /** None if PgBouncer does not run. */
@@ -191,7 +195,7 @@ async function updateWith(plan: Plan): Promise<UpdateResult> {
   const { found, files, master, pool } = plan;
   const stale = [...files.texts].filter(([path, text]) => readFileOrEmpty(path) !== text);
   const isStale = (path: string): boolean => stale.some(([one]) => one === path);
-  const running = await runningDescription();
+  const running = await runningDescription(plan);
   // A pool that does not answer must not keep HAProxy from learning of a node.
   const settings = pool === null ? [] : await runningSettings(pool.login).catch((error: Error) => error);
   const shown = settings instanceof Error ? [] : settings;
