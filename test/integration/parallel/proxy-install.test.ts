@@ -287,7 +287,7 @@ describe('proxy-config --install', {
     const standby = cluster.node('n2');
     host.takeCalls();
     const { err } = await run(0, ['uninstall', '-D', standby.server.dataDirectory], standby);
-    assert.match(err, /systemctl disable --now pgbouncer haproxy && rm .*--remove-pool/s);
+    assert.match(err, /--remove-pool.*systemctl disable --now pgbouncer haproxy && rm /s);
     assert.deepEqual(host.takeCalls(), []);
   });
 
