@@ -33,7 +33,7 @@ step('a node leaves without an alert, and the rule of its pool goes', async () =
   await cluster.untilWhole();
   assert.doesNotMatch(alerts.join('\n'), /^removed/m);
   const rules = await n1.run(
-    'cd; pgkeeper hba > rules.conf && pgkeeper hba --file rules.conf >/dev/null 2>&1 && pgkeeper hba',
+    'cd; { pgkeeper hba > rules.conf && pgkeeper hba --file rules.conf; } >/dev/null 2>&1 && pgkeeper hba',
   );
   assert.ok(!rules.includes(n4.host), rules);
 });
