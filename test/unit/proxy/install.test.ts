@@ -179,7 +179,7 @@ test('uninstall names the files that pgkeeper has written, and no others', () =>
     text.includes(`--now pgbouncer haproxy && rm ${poolService.configFile} ${haproxyService.dropIn} &&`),
     text,
   );
-  assert.match(text, /^\/srv\/proxy has the options.*--remove-pool 10.0.0.1:6432$/ms);
+  assert.match(text, /--remove-pool 10.0.0.1:6432$.*^\/srv\/proxy has the options/ms);
 });
 
 test('an HAProxy that also reads the sites of the user is left alone', (context) => {

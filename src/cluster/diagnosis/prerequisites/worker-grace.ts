@@ -63,7 +63,7 @@ export function missingPermitText(cluster: ClusterPoll, hasOwnNames: boolean): s
   const obstacle = permitObstacle(result, quorumOf(cluster, registry.master));
   if (obstacle === null || obstacle === 'sync-off') return null;
   const { text, fix } = clusterObstacle(obstacle, result);
-  return `if the master's worker dies, a standby takes over within seconds, even though the server is healthy. With these voters the master has no permit to go on alone: ${text}; ${fix}`;
+  return `if the master's worker dies, another node takes over within seconds, even though the server is healthy. With these voters the master has no permit to go on alone: ${text}; ${fix}`;
 }
 
 function moduleObstacle({ gate }: Observation): Advice | null {
