@@ -23,7 +23,8 @@ cd '${state}'
 verb=$1; name=\${*: -1}; name=\${name%.service}
 [ "$verb" = show ] || echo "$*" >> calls
 pid=$(cat "$name.pid" 2>/dev/null)
-runs() { [ -n "$pid" ] && grep -qa . "/proc/$pid/cmdline" 2>/dev/null; }
+# The command line is empty for a moment while HAProxy reloads.
+runs() { [ -n "$pid" ] && grep -q '^State:.[^ZX]' "/proc/$pid/status" 2>/dev/null; }
 dropIns() { cat "/etc/systemd/system/$1.service.d/"*.conf 2>/dev/null; }
 stop() {
   runs && kill -"$([ "$name" = haproxy ] && echo TERM || echo INT)" "$pid"

@@ -136,7 +136,7 @@ describe('managed proxies', {
       assert.match(await run(4, ['proxy-config', '--install']), /HAProxy has 1 client besides the pool/);
       assert.match(
         await run(0, ['proxy-config', '--install', '--restart']),
-        /worker keeps the files current/,
+        /worker keeps the files current.*restart HAProxy and reload PgBouncer, while the pool is paused/,
       );
     });
     const pid = host.pidOf('haproxy');

@@ -26,7 +26,7 @@ import {
 import type { ProxyOptions } from '../options.js';
 import { type Progress, report } from '../report.js';
 import { isInPlace } from './host-files.js';
-import { type Prepared, type Program, prepare } from './prepare.js';
+import { type PoolProgram, type Prepared, type Program, prepare } from './prepare.js';
 import { reachableHost, whilePaused } from './running-pool.js';
 import { HostChanges } from './services.js';
 import { readUnit } from './units.js';
@@ -175,13 +175,22 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
   const programs = programsOf(prepared);
   const units = programs.map(({ unit }) => unit);
   const changes = new HostChanges(timeoutMs);
-  const activation = (program: Program): readonly InstallStep[] => {
-    const { unit, action, places } = program;
-    const activate = (): Promise<void> => changes.activate(unit, action, places);
-    const login = program === haproxy && action === 'restart' ? (pool?.running?.login ?? null) : null;
-    const run = login === null ? activate : (): Promise<void> => whilePaused(login, activate);
-    return action === 'none' ? [] : [{ text: `${action} ${unit.service.title}`, run }];
-  };
+  const activation = ({ unit, action, places }: Program): readonly InstallStep[] =>
+    action === 'none'
+      ? []
+      : [{ text: `${action} ${unit.service.title}`, run: () => changes.activate(unit, action, places) }];
+  const activations = programs.flatMap(activation);
+  // The pool's reload belongs into the pause too, because it would break off the logins that follow the restart.
+  const isPaused =
+    haproxy.action === 'restart' && pool?.running?.login === pool?.login && pool?.action !== 'restart';
+  const inPause = ({ login, ini }: PoolProgram): InstallStep => ({
+    text: `${activations.map(({ text }) => text).join(' and ')}, while the pool is paused`,
+    run: () =>
+      whilePaused(login, async () => {
+        for (const { run } of activations) await run();
+        await awaitPoolSettings(login, ini, timeoutMs);
+      }),
+  });
   const steps: InstallStep[] = [];
   if (found.lacksListeners)
     steps.push({
@@ -208,7 +217,7 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
       isTest: true,
       run: () => refuseRootUser(programs),
     });
-  steps.push(...activation(haproxy), ...(pool === null ? [] : activation(pool)), {
+  steps.push(...(pool !== null && isPaused ? [inPause(pool)] : activations), {
     text: `log in on the master through HAProxy${pool === null ? '' : ' and through the pool'}`,
     isTest: true,
     run: async () => {
@@ -220,7 +229,7 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
         if (pool.action !== 'none') await awaitPoolSettings(pool.login, pool.ini, timeoutMs);
         // An old HAProxy process keeps its sessions, and no longer ends them when the master changes.
         // After a stopped HAProxy, the pool would give each role its cached error once more.
-        if (haproxy.action !== 'none') await renewPoolSessions(pool.login);
+        if (haproxy.action !== 'none' && !isPaused) await renewPoolSessions(pool.login);
         await verifyPool(pool.login, found.facts.database, master.name, timeoutMs);
       }
       if (!isInPlace(record)) replaceFile(record.path, record.text, record.access);
