@@ -234,10 +234,7 @@ describe('the memory settings of init --pooler', { concurrency: false, skip }, (
     assert.equal(await sql(n1, sizesSql), '512MB 1536MB 70MB 7MB');
     await startWorker(n1);
     const joined = await joinSmaller(n1, n2, '');
-    assert.match(
-      joined,
-      /note: with 1.0 GB .*: shared_buffers = 256MB, effective_cache_size = 768MB\n/,
-    );
+    assert.match(joined, /note: with 1.0 GB .*: shared_buffers = 256MB, effective_cache_size = 768MB\n/);
     assert.doesNotMatch(joined, /not taken over/);
     assert.equal(await sql(n2, sizesSql), '256MB 768MB 70MB 7MB');
     await startWorker(n2);
