@@ -6,10 +6,12 @@ import { controlSocket } from './managed.js';
 const answerMs = 10_000;
 
 /** Rejects if HAProxy does not run, or does not answer in time. */
-export function askHaproxy(command: string, path: string = controlSocket): Promise<string> {
+export function askHaproxy(command: string): Promise<string> {
   return new Promise((resolve, reject) => {
     let answer = '';
-    const socket = connect({ path, signal: AbortSignal.timeout(answerMs) }).setEncoding('utf8');
+    const socket = connect({ path: controlSocket, signal: AbortSignal.timeout(answerMs) }).setEncoding(
+      'utf8',
+    );
     socket.on('data', (text: string) => {
       answer += text;
     });

@@ -19,6 +19,7 @@ export interface CheckFinding {
   readonly level: string;
   readonly node: string | null;
   readonly text: string;
+  /** The fix. `check --json` has released it under this key. */
   readonly mend: string | null;
 }
 
@@ -72,8 +73,8 @@ export function showOverview(
   printStderr(`\n${stderr}${lines.join('\n')}`.trimEnd());
   if (problems === null) return;
   printStderr(problems.length === 0 ? '\npgkeeper check finds no problem.' : '\npgkeeper check finds:');
-  for (const { node, text, mend } of problems) {
+  for (const { node, text, mend: fix } of problems) {
     printStderr(`- ${node === null ? '' : `${node}: `}${text}`);
-    if (mend !== null) printStderr(`    ${mend.replaceAll('\n', '\n    ')}`);
+    if (fix !== null) printStderr(`    ${fix.replaceAll('\n', '\n    ')}`);
   }
 }

@@ -66,7 +66,7 @@ export async function planNodePool(node: PoolHost): Promise<PoolPlan> {
     text: 'run HAProxy and PgBouncer as services, and register the pool',
     run: async () => {
       const withLogin = { ...options, dbname: login() };
-      const access = { ...clusterAccessOf(withLogin, () => undefined) };
+      const access = clusterAccessOf(withLogin, () => undefined);
       if (clientNetworks.length > 0)
         await access.changing((changes) => changes.admitPasswords(clientNetworks));
       // The other pools then have made room for this one in max_connections.
