@@ -70,6 +70,7 @@ describe('the targets of restore open', { concurrency: false, skip: whyNoPgBackR
       1,
       new RegExp(`${at.newest} cannot be used: .*before the backup[^]*--backup ${at.first}`),
     );
+    assert.equal(await priceIn(...name, '--backup', at.first), '1');
     assert.equal(await priceIn(...name), '1');
   });
 
