@@ -5,7 +5,7 @@
 //   node scripts/make-migrations.mjs --check   exits with 1 if a committed file is out of date
 //
 // The files in extension/sql are the source of a fresh extension. Released files never change:
-// extension/released, and the older files in extension/upgrades and migrations. CREATE EXTENSION, ALTER
+// test/released, and the older files in extension/upgrades and migrations. CREATE EXTENSION, ALTER
 // EXTENSION UPDATE and the migrations must all produce the same objects, and a test compares them.
 //
 // The migration's Down section leads back to the last release, and is generated in the same way. The first
@@ -45,7 +45,7 @@ function currentScript() {
 const asNumbers = (text) => text.split('.').map(Number);
 
 function releases() {
-  return readdirSync(`${root}/extension/released`)
+  return readdirSync(`${root}/test/released`)
     .map((name) => /^pg_keeper--([\d.]+)\.sql$/.exec(name)?.[1])
     .filter((found) => found !== undefined && found !== version)
     .sort((a, b) => {
@@ -62,8 +62,8 @@ function byHand(direction) {
 
 const all = releases();
 const last = all.at(-1);
-if (last === undefined) throw new Error('extension/released holds no earlier release');
-const released = read(`extension/released/pg_keeper--${last}.sql`);
+if (last === undefined) throw new Error('test/released holds no earlier release');
+const released = read(`test/released/pg_keeper--${last}.sql`);
 const now = currentScript();
 const up = upgradeSteps(released, now, byHand('up'));
 const down = upgradeSteps(now, released, byHand('down'));

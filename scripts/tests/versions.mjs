@@ -135,7 +135,7 @@ export const copiesData = (job) => copyingFiles.includes(keyOf(job));
 /** The releases of pgkeeper for which `--all` repeats a file. The file itself tests the last release. */
 export function olderReleasesFor(job) {
   if (keyOf(job) !== 'parallel/rolling-upgrade') return [];
-  return readdirSync(join(root, 'extension', 'released'))
+  return readdirSync(join(root, 'test', 'released'))
     .flatMap((name) => /^pg_keeper--([\d.]+)\.sql$/.exec(name)?.[1] ?? [])
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
     .slice(0, -1);

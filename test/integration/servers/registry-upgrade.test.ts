@@ -148,7 +148,7 @@ before(async () => {
   await server.initialise();
   await server.start();
   if (extension.kind === 'ready') {
-    const released = join(packageFolder, 'extension', 'released');
+    const released = join(packageFolder, 'test', 'released');
     for (const file of readdirSync(released))
       copyFileSync(join(released, file), join(extension.scripts, file));
   }

@@ -106,7 +106,7 @@ before(async () => {
   server = new TestServer({ name: 'writers', folder, port: await freePort(host), host, ...ready });
   await server.initialise();
   await server.start();
-  const released = join(packageFolder, 'extension', 'released');
+  const released = join(packageFolder, 'test', 'released');
   if (extension.kind === 'ready')
     for (const file of readdirSync(released))
       copyFileSync(join(released, file), join(extension.scripts, file));

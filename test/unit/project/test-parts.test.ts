@@ -68,7 +68,7 @@ test('only --all repeats the rolling upgrade, from each release before the last'
     );
   assert.deepEqual(releases(false), []);
   assert.deepEqual(releases(true).slice(0, 3), ['0.1.0', '0.2.0', '0.3.0']);
-  assert.equal(releases(true).length, readdirSync(join(packageFolder, 'extension', 'released')).length - 1);
+  assert.equal(releases(true).length, readdirSync(join(packageFolder, 'test', 'released')).length - 1);
 });
 
 test('the tests run on the versions that the program supports', async () => {
