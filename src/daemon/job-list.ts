@@ -87,7 +87,7 @@ export class JobList {
     if (record.code === 'archive-gap') this.parts.backups.refresh();
   }
 
-  /** A fact of the login report has changed outside the jobs. */
+  /** A fact of the worker report has changed outside the jobs. */
   onReport(): void {
     void this.parts.logins.publish().then(() => this.parts.diagnosis.refresh());
   }

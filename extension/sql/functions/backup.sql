@@ -1,5 +1,5 @@
 -- Requests a backup now. The master's worker takes it, or in the Helm chart the container "backup".
--- The worker's report shows whether any backup setting is set (src/postgres/reports/login-report.ts).
+-- The worker's report shows whether any backup setting is set (src/postgres/reports/worker-report.ts).
 
 create function pgkeeper.backup(type text default 'incr') returns timestamptz
 language plpgsql volatile

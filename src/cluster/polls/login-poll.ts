@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { type EndDate, passwordEndDates, tlsEndDates } from '../../postgres/client/end-dates.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
-import { loginRetryMs } from '../../postgres/reports/login-report.js';
+import { loginRetryMs } from '../../postgres/reports/worker-report.js';
 import type { Session } from '../connection/session.js';
 import { answered, type ClusterPoll, pollSession, pollWithReplicas } from './cluster-poll.js';
 import { recordIn, type UnreadFact } from './read-failure.js';

@@ -4,7 +4,7 @@ import { addressOf } from '../../core/detection/suspicion.js';
 import { formatHostPort, withKeywords } from '../../core/formats/conninfo.js';
 import type { Registry } from '../../core/model/types.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import type { PoolFault } from '../../postgres/reports/login-report.js';
+import type { PoolFault } from '../../postgres/reports/worker-report.js';
 import { areLookupsPaused, closureCause, type PoolDatabase } from '../../postgres/upkeep/pool-closure.js';
 import { examineConsole, isStopped, show, targetsOfConsole } from '../../postgres/upkeep/pool-console.js';
 import {

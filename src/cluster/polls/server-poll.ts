@@ -18,7 +18,6 @@ import {
   durabilityNoticeSql,
   parseDurability,
 } from '../../postgres/reports/durability-notice.js';
-import { type LoginReport, loginReportSql, parseLoginReport } from '../../postgres/reports/login-report.js';
 import {
   type MissingPool,
   missingPoolsSql,
@@ -42,6 +41,11 @@ import {
   startFailuresSql,
 } from '../../postgres/reports/start-failure.js';
 import { parseStreamingError, streamingErrorSql } from '../../postgres/reports/streaming-error.js';
+import {
+  parseWorkerReport,
+  type WorkerReport,
+  workerReportSql,
+} from '../../postgres/reports/worker-report.js';
 import { type ZoneMode, zoneModeSql } from '../../postgres/reports/zone-notice.js';
 import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
 import { overloadedSql } from '../../postgres/voting/overload-lock.js';
@@ -137,7 +141,7 @@ export interface Answered {
    */
   readonly streamingError?: string | null;
   /** What the trial logins of this server's worker have found. */
-  readonly logins?: LoginReport;
+  readonly logins?: WorkerReport;
   /** Null unless a password change is open on this server's host. */
   readonly passwordChange?: PasswordReport | 'no-details' | null;
   /** What `pgkeeper run` was given on this node, and has not applied. */
@@ -174,7 +178,7 @@ select current_setting('server_version_num')::int as server_version,
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   ${mayReadFileSettingsSql} as may_read_files,
-  ${streamingErrorSql} as streaming_error, ${loginReportSql} as login_report, ${startFailuresSql} as start_failures,
+  ${streamingErrorSql} as streaming_error, ${workerReportSql} as login_report, ${startFailuresSql} as start_failures,
   ${spaceNoticeSql} as room_notice, ${unappliedSql} as unapplied, ${overloadedSql} as overloaded, ${passwordReportSql} as password_report,
   ${missingPoolsSql} as missing_pools,
   array(select name from pg_settings where pending_restart order by name) as pending_restart,
@@ -348,7 +352,7 @@ async function readDetails(
     hasAlteredNames: files?.is_altered,
     streamingError: parseStreamingError(details.streaming_error),
     startFailures: details.start_failures.map(parseStartFailure),
-    logins: parseLoginReport(details.login_report),
+    logins: parseWorkerReport(details.login_report),
     passwordChange: parsePasswordReport(details.password_report),
     unapplied: parseUnapplied(details.unapplied),
     missingPools: parseMissingPools(details.missing_pools),

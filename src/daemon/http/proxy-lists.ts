@@ -7,11 +7,11 @@ import { createHash } from 'node:crypto';
 import { addressOf } from '../../core/detection/suspicion.js';
 import type { Voter } from '../../core/model/types.js';
 import type { RoleRequest } from '../../http/route.js';
-import type { ProxyGap } from '../../postgres/reports/login-report.js';
+import type { ProxyGap } from '../../postgres/reports/worker-report.js';
 
 /** Above the longest --check-interval, together with the time for which a check is held. */
 export const maxSilenceMs = 7000;
-/** Anybody may send a role check. The ids of this many fit into the login report. */
+/** Anybody may send a role check. The ids of this many fit into the worker report. */
 export const maxProxies = 40;
 
 export interface RunningProxy {

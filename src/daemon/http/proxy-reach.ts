@@ -1,14 +1,14 @@
 /** Decides which of the proxies that ask this worker do not reach one other node. It reads no clock and does no I/O. */
 
 import type { Voter } from '../../core/model/types.js';
-import type { HeardProxies, UnreachedNode } from '../../postgres/reports/login-report.js';
+import type { HeardProxies, UnreachedNode } from '../../postgres/reports/worker-report.js';
 import { idOf, labelOf, missesServer, type RunningProxy } from './proxy-lists.js';
 
 /** The time in which the other worker publishes a proxy that has just begun to ask. */
 const publishMs = 2500;
 /** The files of Compose and the chart check the PostgreSQL port this often, whatever T is. */
 const fixedServerCheckMs = 7500;
-/** More would not fit into the login report. */
+/** More would not fit into the worker report. */
 const maxLabels = 3;
 
 export interface Comparison {

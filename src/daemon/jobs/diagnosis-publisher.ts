@@ -38,7 +38,7 @@ const waitForMasterMs = 3000;
 const newMasterPauseMs = 500;
 const pollAfterMs = { change: 300, settling: 5000, progress: 10_000, problem: 15_000, healthy: 60_000 };
 
-/** Each change of a worker's login report comes with one of these events. */
+/** Each change of a worker's report comes with one of these events. */
 const reportCodes: readonly ReasonCode[] = [
   'login-fails',
   'login-works',

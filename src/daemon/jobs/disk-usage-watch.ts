@@ -1,5 +1,5 @@
 /**
- * Watches how full the file systems of this node are. The login report carries those that run short. While all is
+ * Watches how full the file systems of this node are. The worker report carries those that run short. While all is
  * well, a run costs one statfs for each file system.
  */
 import { stat } from 'node:fs/promises';

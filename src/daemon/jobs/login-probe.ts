@@ -15,7 +15,11 @@ import {
 } from '../../postgres/client/end-dates.js';
 import { ConninfoError, classifyFailure, type Failure } from '../../postgres/client/failure.js';
 import { probeConninfo } from '../../postgres/client/receiver-probe.js';
-import { type LoginFailure, type LoginReport, readLoginReport } from '../../postgres/reports/login-report.js';
+import {
+  type LoginFailure,
+  readWorkerReport,
+  type WorkerReport,
+} from '../../postgres/reports/worker-report.js';
 
 export type Login = Pick<LoginFailure, 'server' | 'login'>;
 
@@ -57,7 +61,7 @@ export class LoginProbe {
   readonly #upstreams = new Map<string, string>();
 
   /** The report of each other node's worker, if the last login there has worked. */
-  readonly reports = new Map<string, LoginReport>();
+  readonly reports = new Map<string, WorkerReport>();
 
   /** Never rejects. */
   async run(plan: LoginProbePlan): Promise<readonly Attempt[]> {
@@ -77,10 +81,10 @@ export class LoginProbe {
     });
     const attemptsOn = async (target: Voter): Promise<readonly Attempt[]> => {
       const { name: server, kind, conninfo } = target;
-      let report: LoginReport | undefined;
+      let report: WorkerReport | undefined;
       const worker = await attempt({ server, login: 'worker' }, conninfo, async (client) => {
         if (kind === 'node') await this.#readUpstream(client, server);
-        if (kind === 'node' && target !== self) report = await readLoginReport(client);
+        if (kind === 'node' && target !== self) report = await readWorkerReport(client);
         const passwords = kind === 'witness' ? await passwordEndDates(client, []) : [];
         return passwords.map((one) => ({ ...one, subject: `${one.subject} on ${server}` }));
       });

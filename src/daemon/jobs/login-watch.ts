@@ -25,15 +25,15 @@ import {
 import { type FailureKind, isSilence } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { findSlowLookup, type SlowLookup } from '../../postgres/client/name-lookup.js';
+import type { LostSocket } from '../../postgres/reports/lost-socket.js';
 import {
   type LoginFailure,
-  type LoginReport,
   loginName,
-  loginReportSession,
   loginRetryMs,
-  showLoginReport,
-} from '../../postgres/reports/login-report.js';
-import type { LostSocket } from '../../postgres/reports/lost-socket.js';
+  showWorkerReport,
+  type WorkerReport,
+  workerReportSession,
+} from '../../postgres/reports/worker-report.js';
 import { findLostSocket } from '../../process/lost-socket.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { oneLine } from '../../text/one-line.js';
@@ -60,12 +60,12 @@ export interface LoginWatchOptions {
   readonly dataDirectory: string;
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
-  readonly proxies: () => Pick<LoginReport, 'proxyGaps' | 'heardProxies' | 'unreached'>;
-  readonly backup?: () => LoginReport['backup'];
-  readonly restore?: () => LoginReport['restore'];
-  readonly readiness: () => Pick<LoginReport, 'faults' | 'electionError'>;
+  readonly proxies: () => Pick<WorkerReport, 'proxyGaps' | 'heardProxies' | 'unreached'>;
+  readonly backup?: () => WorkerReport['backup'];
+  readonly restore?: () => WorkerReport['restore'];
+  readonly readiness: () => Pick<WorkerReport, 'faults' | 'electionError'>;
   readonly warnings?: () => Pick<
-    LoginReport,
+    WorkerReport,
     | 'lowDisks'
     | 'poolFaults'
     | 'failedChecks'
@@ -74,7 +74,7 @@ export interface LoginWatchOptions {
     | 'eventCommandError'
     | 'archive'
   >;
-  readonly formerMaster?: () => LoginReport['formerMaster'];
+  readonly formerMaster?: () => WorkerReport['formerMaster'];
   /** Another node is master, and uses its permit. */
   readonly seesLapse?: () => boolean;
   readonly setUnfitVoters?: (names: readonly string[]) => void;
@@ -98,7 +98,7 @@ interface Known extends Login {
 export class LoginWatch {
   readonly #options: LoginWatchOptions;
   readonly #trial = new LoginProbe();
-  readonly #session = new KeptSession(loginReportSession);
+  readonly #session = new KeptSession(workerReportSession);
   readonly #home: string | undefined;
   readonly #logins = new Map<string, Known>();
   #endDates: readonly EndDate[] = [];
@@ -236,7 +236,7 @@ export class LoginWatch {
       .then(() =>
         this.#hasEnded
           ? undefined
-          : this.#session.run(ownConninfo, soonMs, (client) => showLoginReport(client, report)),
+          : this.#session.run(ownConninfo, soonMs, (client) => showWorkerReport(client, report)),
       )
       .catch(() => undefined);
     return this.#published;

@@ -7,10 +7,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { failoverTimeMs, type Voter } from '../../core/model/types.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import {
-  type LoginReport,
-  readLoginReport,
+  readWorkerReport,
   type UnreachedNode,
-} from '../../postgres/reports/login-report.js';
+  type WorkerReport,
+} from '../../postgres/reports/worker-report.js';
 import { coreSettingsOf, type Settings } from '../../settings/settings.js';
 import { cutOffRefusal } from '../../text/proxy-advice.js';
 import type { Worker } from '../../worker/worker.js';
@@ -43,7 +43,7 @@ interface Peer {
 
 export class ProxyWatch {
   readonly lists = new ProxyLists();
-  report: Pick<LoginReport, 'proxyGaps' | 'heardProxies' | 'unreached'> = {
+  report: Pick<WorkerReport, 'proxyGaps' | 'heardProxies' | 'unreached'> = {
     proxyGaps: [],
     heardProxies: undefined,
     unreached: [],
@@ -112,7 +112,7 @@ export class ProxyWatch {
     const { nodeName, worker, settings, situation } = this.#options;
     const { node, session, reach } = peer;
     peer.isBusy = true;
-    const report = await session.run(node.conninfo, timeoutMs, readLoginReport).catch(() => null);
+    const report = await session.run(node.conninfo, timeoutMs, readWorkerReport).catch(() => null);
     peer.isBusy = false;
     const registered = worker.registry?.nodes ?? [];
     if (report === null) reach.reset();

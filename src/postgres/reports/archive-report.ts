@@ -1,4 +1,4 @@
-/** What the master's worker knows about pgBackRest's archive. It travels in the login report. */
+/** What the master's worker knows about pgBackRest's archive. It travels in the worker report. */
 
 /** A timeline in the archive that is later than the master's. */
 export interface ForeignTimeline {

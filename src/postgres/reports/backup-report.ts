@@ -1,4 +1,4 @@
-/** What one worker knows of the backups. It travels in the login report. Times are in milliseconds since 1970. */
+/** What one worker knows of the backups. It travels in the worker report. Times are in milliseconds since 1970. */
 import { formatDuration } from '../../text/duration.js';
 
 export interface BackupReport {

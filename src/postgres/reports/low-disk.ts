@@ -1,4 +1,4 @@
-/** A file system that runs short, as the login report carries it. */
+/** A file system that runs short, as the worker report carries it. */
 import type { Shortage } from '../../core/disk-shortage.js';
 
 /** What a node keeps on a file system. */

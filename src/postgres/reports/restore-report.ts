@@ -1,4 +1,4 @@
-/** What the master's worker knows about whether the backups restore. It travels in the login report. */
+/** What the master's worker knows about whether the backups restore. It travels in the worker report. */
 
 export interface RestoreAlert {
   readonly code: 'archive-gap' | 'backup-damaged' | 'restore-test-failed' | 'restore-test-overdue';

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { diagnose, findingsFor, troublesOf } from '../../../src/cluster/diagnosis/diagnose.js';
 import type { ResourceUse } from '../../../src/cluster/polls/resource-use.js';
 import type { Answered } from '../../../src/cluster/polls/server-poll.js';
-import { parseLoginReport, reportComment } from '../../../src/postgres/reports/login-report.js';
 import type { LowDisk } from '../../../src/postgres/reports/low-disk.js';
+import { parseWorkerReport, reportComment } from '../../../src/postgres/reports/worker-report.js';
 import { clusterOf } from '../../support/cluster-polls.js';
 
 const idle: ResourceUse = {
@@ -123,7 +123,7 @@ test('a short disk names its users, also within wal-room-short', () => {
     users: [['wal', 12 * 2 ** 30]],
     holder: { kind: 'slot', name: 'cdc' },
   };
-  const logins = parseLoginReport(reportComment({ ...noReport, lowDisks: [disk] }));
+  const logins = parseWorkerReport(reportComment({ ...noReport, lowDisks: [disk] }));
   const users = 'most is used by pg_wal \\(12.0 GB, because the slot "cdc" holds the WAL\\).*$';
   assert.match(linesOf({}, { logins }), new RegExp(`^warning disk-low: n2 has only 1.0 GB left .*${users}`));
   const walSpace = { freeBytes: 1, capacityBytes: 2, obstacle: { kind: 'slot', name: 'cdc' }, givenUp: [] };

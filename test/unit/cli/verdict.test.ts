@@ -11,17 +11,17 @@ import { recordIn, type UnreadFact } from '../../../src/cluster/polls/read-failu
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
 import { measuredFindings } from '../../../src/daemon/http/finding-metrics.js';
 import {
-  type LoginReport,
-  parseLoginReport,
+  parseWorkerReport,
   reportComment,
-} from '../../../src/postgres/reports/login-report.js';
+  type WorkerReport,
+} from '../../../src/postgres/reports/worker-report.js';
 import type { FailoverEffect } from '../../../src/text/failover-effect.js';
 import { parseState } from '../../../src/text/worker-state.js';
 import { clusterOf, gone, type NodeChanges, voterOf } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';
 
-const reporting = (report: Partial<LoginReport>): NodeChanges => ({
-  poll: { logins: parseLoginReport(reportComment({ failures: [], endDates: [], ...report })) },
+const reporting = (report: Partial<WorkerReport>): NodeChanges => ({
+  poll: { logins: parseWorkerReport(reportComment({ failures: [], endDates: [], ...report })) },
 });
 const refusedBy = (server: string, isRejected = true) =>
   reporting({ failures: [{ server, login: 'replication', error: 'no pg_hba.conf entry', isRejected }] });
@@ -88,7 +88,7 @@ const cases: readonly (readonly [
   ['a fault of a newer release', { n2: lacking('new' as FailoverEffect) }, null, 'n2', /broken/],
   [
     'a report that was cut',
-    { n2: { poll: { logins: parseLoginReport('[["fau') } } },
+    { n2: { poll: { logins: parseWorkerReport('[["fau') } } },
     null,
     'n2',
     /more faults/,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { noPoolFindings } from '../../../src/cluster/diagnosis/subjects/pools.js';
-import type { PoolFault } from '../../../src/postgres/reports/login-report.js';
+import type { PoolFault } from '../../../src/postgres/reports/worker-report.js';
 
 const fault = (kind: PoolFault['kind'], isOwn = true): PoolFault => ({
   address: `${kind}:6432`,

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dueBackup, type Schedule } from '../../../src/daemon/jobs/backups/schedule.js';
 import { testDueAt } from '../../../src/daemon/jobs/backups/test-schedule.js';
-import { parseLoginReport, reportComment } from '../../../src/postgres/reports/login-report.js';
+import { parseWorkerReport, reportComment } from '../../../src/postgres/reports/worker-report.js';
 import type { BackupHistory } from '../../../src/postgres/upkeep/backups.js';
 import { settingsTable } from '../../../src/settings/settings.js';
 
@@ -78,7 +78,7 @@ test('the report tells backups that are off from a worker that does not report t
     failure: 'no "répo"',
   };
   for (const backup of [undefined, null, failing])
-    assert.deepEqual(parseLoginReport(reportComment({ failures: [], endDates: [], backup })).backup, backup);
+    assert.deepEqual(parseWorkerReport(reportComment({ failures: [], endDates: [], backup })).backup, backup);
 });
 
 test('a request or a gap makes one incremental backup due at once, also during the wait for a retry', () => {

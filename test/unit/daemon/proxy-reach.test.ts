@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Voter } from '../../../src/core/model/types.js';
 import { idOf, ProxyLists, unlistedNodes } from '../../../src/daemon/http/proxy-lists.js';
 import { ProxyReach } from '../../../src/daemon/http/proxy-reach.js';
-import { parseLoginReport, reportComment } from '../../../src/postgres/reports/login-report.js';
+import { parseWorkerReport, reportComment } from '../../../src/postgres/reports/worker-report.js';
 
 const nodes = ['n1', 'n2'].map(
   (name) => ({ name, kind: 'node', conninfo: `host=${name} port=5432` }) as Voter,
@@ -102,9 +102,9 @@ test('a worker that has just started may not have been asked yet', () =>
 test('the ids of the proxies yield to every other entry of the report', () => {
   const heardProxies = { ids: Array.from({ length: 40 }, (_, i) => `id${10 + i}`), isComplete: true };
   const report = { failures: [], endDates: [], heardProxies };
-  assert.deepEqual(parseLoginReport(reportComment(report)), report);
+  assert.deepEqual(parseWorkerReport(reportComment(report)), report);
   const proxyGaps = [{ proxy: 'p', nodes: ['n'.repeat(900)] }];
-  assert.deepEqual(parseLoginReport(reportComment({ ...report, proxyGaps })), {
+  assert.deepEqual(parseWorkerReport(reportComment({ ...report, proxyGaps })), {
     failures: [],
     endDates: [],
     proxyGaps,

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { unfitVoters } from '../../../src/daemon/jobs/readiness/unfit-voters.js';
-import type { LoginReport } from '../../../src/postgres/reports/login-report.js';
+import type { WorkerReport } from '../../../src/postgres/reports/worker-report.js';
 import type { FailoverEffect } from '../../../src/text/failover-effect.js';
 
 const faulty = (failover: FailoverEffect) => ({ faults: [{ topic: 't', failover, text: '', fix: '' }] });
-const beside = (report: Partial<LoginReport>) =>
+const beside = (report: Partial<WorkerReport>) =>
   unfitVoters('n2', {}, [], new Map([['n3', { failures: [], endDates: [], ...report }]]));
 
 test('a proven fault counts for the part that the node would have in the election', () => {

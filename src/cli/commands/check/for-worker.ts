@@ -6,31 +6,23 @@
 import { connect, type Session } from '../../../cluster/connection/session.js';
 import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
 import { type Finding, shortFix } from '../../../cluster/diagnosis/finding.js';
-import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import { failedCheckCode } from '../../../cluster/diagnosis/subjects/failed-checks.js';
 import { pollAsked, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
 import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
 import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
-import { ruleFileFaults } from '../../../cluster/requests/next-start.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
-import type { CheckResult, FailedCheck } from '../../../postgres/reports/login-report.js';
+import type { CheckResult, FailedCheck } from '../../../postgres/reports/worker-report.js';
 import { type LoadedSettings, loadSettings } from '../../../settings/load.js';
 import { inheritedRequest } from '../../../settings/worker-sources.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print } from '../../../terminal/output.js';
-import { abilityOf } from '../../../text/failover-effect.js';
-import { collationFindings } from './collations.js';
-import { guardFindings } from './guard.js';
-import { directoryFindings, settingFindings } from './host.js';
-import { missingPartFindings } from './missing/missing.js';
-import { poolLoginFindings } from './missing/pool-login.js';
-import { unitFileFindings } from './missing/unit-files.js';
-import { nextStartFindings, startWarning } from './next-start.js';
+import { clusterChecks, runInOrder, serverChecks } from './checks.js';
 import { postmasterHere } from './own-host.js';
 import { askPeers } from './peers.js';
-import { poolTlsFindings } from './pool-tls.js';
-import { replicationHostFindings } from './replication-hosts.js';
-import { serverFindings } from './servers.js';
+
+const checks = [...serverChecks, ...clusterChecks];
+const ofEveryHost = checks.flatMap((check) => (check.worker === 'every-host' ? [check.runInWorker] : []));
+const ofMaster = checks.flatMap((check) => (check.worker === 'master' ? [check.runInWorker] : []));
 
 export async function runCheckForWorker(withCluster: boolean): Promise<ExitCode> {
   const request = inheritedRequest();
@@ -71,26 +63,13 @@ function failedChecks(found: readonly Finding[], isOfHost: boolean): readonly Fa
 
 async function hostFindings(
   session: Session,
-  loaded: LoadedSettings,
+  settings: LoadedSettings,
   name: string,
 ): Promise<readonly Finding[]> {
-  const { settings, dataDirectory } = loaded;
+  const { dataDirectory } = settings;
   const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
-  if (dataDirectory === null || postmaster === null) return settingFindings(loaded, name);
   const { inRecovery, registry } = (await pollAsked(session)).observation;
-  // A role that may not read the rules is no fault.
-  const ofRules = await ruleFileFaults(session.client).catch(() => []);
-  return [
-    ...settingFindings(loaded, name),
-    ...(await directoryFindings(name, dataDirectory)),
-    ...(await nextStartFindings(null, session.conninfo, { ...settings, name, dataDirectory })),
-    ...ofRules.map((text) => startWarning(name, text)),
-    ...(await missingPartFindings(session.client, name, dataDirectory)),
-    ...unitFileFindings(name, dataDirectory),
-    ...(registry === null
-      ? []
-      : await guardFindings(postmaster, { name, inRecovery }, dataDirectory, registry)),
-  ];
+  return runInOrder(ofEveryHost, { session, settings, name, postmaster, inRecovery, registry });
 }
 
 /** The trial logins test the connections between the nodes, and a standby's worker reports what harms a failover. */
@@ -101,25 +80,18 @@ async function clusterFindings(
 ): Promise<{ readonly findings: readonly Finding[]; readonly isPartial: boolean }> {
   const cluster = await pollWithReplicas(session);
   if (cluster === null) return { findings: [], isPartial: false };
-  const { facts: servers, failed } = await askPeers(cluster, false);
+  const peers = await askPeers(cluster, false);
+  const { facts: servers, failed } = peers;
   const isPartial = failed.some(({ node }) => !servers.some((one) => one.name === node));
   const facts = servers.find((one) => one.name === name);
   if (facts === undefined) return { findings: failed, isPartial: true };
   const known = troublesOf(diagnose({ cluster })).filter(({ code }) => code !== failedCheckCode);
   const moveFacts = await pollMoveFacts(cluster, searchTimeoutsMs.thorough);
-  const ofServers = await serverFindings(
-    { session, settings, facts, postmaster: null, unread: [] },
-    cluster,
-    servers,
-  );
+  const { inRecovery } = facts;
+  const input = { session, settings, name, postmaster: null, inRecovery, registry: cluster.registry };
   const findings = [
-    ...ofServers.filter(({ node, failover }) => node === name || abilityOf(failover) === undefined),
+    ...(await runInOrder(ofMaster, { ...input, facts, cluster, peers, unread: [] })),
     ...diagnose({ cluster, servers, moveFacts }).findings,
-    ...workerGraceFindings(cluster),
-    ...(await replicationHostFindings(cluster)),
-    ...(await collationFindings(cluster)),
-    ...(await poolLoginFindings(session.client)),
-    ...(await poolTlsFindings(settings, name, session, cluster.registry)),
   ].filter(({ node, topic }) => !known.some((one) => one.node === node && one.topic === topic));
   return { findings: [...failed, ...withRightsOnce(findings)], isPartial };
 }

@@ -1,7 +1,7 @@
 /** Servers whose connections run out, and roles of pgkeeper that reach their CONNECTION LIMIT. Pure. */
 
 import pg from 'pg';
-import type { PoolFault } from '../../../postgres/reports/login-report.js';
+import type { PoolFault } from '../../../postgres/reports/worker-report.js';
 import { poolRole } from '../../../postgres/upkeep/pool-login.js';
 import { oneLine } from '../../../text/one-line.js';
 import { setAdvice } from '../../../text/setting-advice.js';

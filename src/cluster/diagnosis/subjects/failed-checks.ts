@@ -1,6 +1,6 @@
 /** What the workers' periodic checks have found, and an event_command that fails. Pure. */
 
-import type { FailedCheck } from '../../../postgres/reports/login-report.js';
+import type { FailedCheck } from '../../../postgres/reports/worker-report.js';
 import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
 import { about, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
 

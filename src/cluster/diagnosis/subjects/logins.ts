@@ -8,8 +8,8 @@ import {
   endsSoon,
   firstOfEach,
 } from '../../../postgres/client/end-dates.js';
-import { groupFailures, type LoginFailure, loginName } from '../../../postgres/reports/login-report.js';
 import { socketFix, socketProblem } from '../../../postgres/reports/lost-socket.js';
+import { groupFailures, type LoginFailure, loginName } from '../../../postgres/reports/worker-report.js';
 import type { FailoverEffect } from '../../../text/failover-effect.js';
 import {
   changedPasswordFix,

@@ -1,9 +1,9 @@
 /** The pools of `pgkeeper run --pools` that its nodes do not reach. Pure. */
 
 import { formatHostPort } from '../../../core/formats/conninfo.js';
-import type { PoolFault } from '../../../postgres/reports/login-report.js';
 import type { MissingPool } from '../../../postgres/reports/missing-pools.js';
 import { runTopics } from '../../../postgres/reports/run-report.js';
+import type { PoolFault } from '../../../postgres/reports/worker-report.js';
 import { poolConsole } from '../../../postgres/upkeep/pool-login.js';
 import { splitConsoles } from '../../../settings/pgbouncer.js';
 import { answeringNodes, type ClusterPoll, workerStateOf } from '../../polls/cluster-poll.js';

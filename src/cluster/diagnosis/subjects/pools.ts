@@ -1,7 +1,7 @@
 /** Pools that clients cannot use. Pure. */
 
 import pg from 'pg';
-import type { PoolFault } from '../../../postgres/reports/login-report.js';
+import type { PoolFault } from '../../../postgres/reports/worker-report.js';
 import type { Platform } from '../../../text/platform-advice.js';
 import { consoleLine, noRuleForPool, poolPathFix, poolRuleFix } from '../../../text/proxy-advice.js';
 import { answered, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';

@@ -1,6 +1,6 @@
 /** Nodes that a running HAProxy does not know, or does not reach. Pure. */
 
-import type { UnreachedNode } from '../../../postgres/reports/login-report.js';
+import type { UnreachedNode } from '../../../postgres/reports/worker-report.js';
 import { renewProxies } from '../../../text/proxy-advice.js';
 import { answeringNodes, answerOf, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import { condition, type Finding, nodeFinding } from '../finding.js';

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Note } from '../../../core/model/reasons.js';
 import type { BackupStatus } from '../../../http/metrics/backup-metrics.js';
 import { type BackupReport, newestBackup, overdueText } from '../../../postgres/reports/backup-report.js';
-import { fetchLoginReport } from '../../../postgres/reports/login-report.js';
+import { fetchWorkerReport } from '../../../postgres/reports/worker-report.js';
 import type { Settings } from '../../../settings/settings.js';
 import type { Worker } from '../../../worker/worker.js';
 import type { Next } from '../scheduler.js';
@@ -45,7 +45,7 @@ export class BackupWatch {
     this.#options = options;
   }
 
-  /** As in `LoginReport`. */
+  /** As in `WorkerReport`. */
   get report(): BackupReport | null | undefined {
     return this.#report;
   }
@@ -127,7 +127,7 @@ export class BackupWatch {
   async #askOthers(): Promise<void> {
     this.#askedAt = performance.now();
     const reports = await Promise.all(
-      this.#options.worker.otherNodes().map(({ conninfo }) => fetchLoginReport(conninfo).catch(() => null)),
+      this.#options.worker.otherNodes().map(({ conninfo }) => fetchWorkerReport(conninfo).catch(() => null)),
     );
     const newest = newestBackup(reports.flatMap((one) => one?.backup ?? []));
     // A time in the future must not outlast the correction of its file.

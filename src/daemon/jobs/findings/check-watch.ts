@@ -4,7 +4,7 @@
  */
 import { setPriority } from 'node:os';
 import type { Logger } from '../../../logging.js';
-import type { CheckResult, FailedCheck, LoginReport } from '../../../postgres/reports/login-report.js';
+import type { CheckResult, FailedCheck, WorkerReport } from '../../../postgres/reports/worker-report.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import type { WorkerSources } from '../../../settings/cluster/validate.js';
 import { sourcesEnvironment } from '../../../settings/worker-sources.js';
@@ -40,7 +40,7 @@ export class CheckWatch {
     this.#faults = new Sightings(keyOf, options.onChange);
   }
 
-  get report(): Pick<LoginReport, 'failedChecks' | 'isUnchecked'> {
+  get report(): Pick<WorkerReport, 'failedChecks' | 'isUnchecked'> {
     const { isMaster } = this.#options.situation();
     return {
       failedChecks: this.#faults.reported.filter(({ isOfHost }) => isOfHost || isMaster),

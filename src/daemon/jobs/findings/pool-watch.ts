@@ -1,12 +1,12 @@
 /**
- * On the master: logs in through each pool once a minute, as `check` does. The login report carries the faults.
+ * On the master: logs in through each pool once a minute, as `check` does. The worker report carries the faults.
  * A former master examines the consoles that it could not resume, because its successor may list other pools.
  */
 
 import { faultOfPool, nodeAtPool, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
-import { loginRetryMs, type PoolFault } from '../../../postgres/reports/login-report.js';
+import { loginRetryMs, type PoolFault } from '../../../postgres/reports/worker-report.js';
 import type { Settings } from '../../../settings/settings.js';
 import type { Worker } from '../../../worker/worker.js';
 import type { Next } from '../scheduler.js';

@@ -8,7 +8,7 @@ import type pg from 'pg';
 import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import type { Logger } from '../../../logging.js';
 import { queryRows } from '../../../postgres/registry/cluster-settings.js';
-import type { FailedCheck } from '../../../postgres/reports/login-report.js';
+import type { FailedCheck } from '../../../postgres/reports/worker-report.js';
 import { findMaster } from '../../../process/known-nodes.js';
 import type { LocalServer } from '../../../process/own-server.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';

@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { readsArchiveSql } from '../../../core/formats/restore-command.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
-import type { Fault } from '../../../postgres/reports/login-report.js';
+import type { Fault } from '../../../postgres/reports/worker-report.js';
 import { runArchiveCommand } from '../../../process/archive/archive-command.js';
 import { removeEntryAsync } from '../../../process/files/durable-async.js';
 import { postmasterEnvironment } from '../../../process/postmaster.js';

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { archivingTopic } from '../../../cluster/diagnosis/subjects/readiness.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
-import type { Fault } from '../../../postgres/reports/login-report.js';
+import type { Fault } from '../../../postgres/reports/worker-report.js';
 import { type TrialRequest, tryArchiving } from '../../../process/archive/trial.js';
 
 const queryTimeoutMs = 3000;

@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import type { ServerFacts } from '../../../cluster/polls/server-facts.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
-import type { Fault } from '../../../postgres/reports/login-report.js';
+import type { Fault } from '../../../postgres/reports/worker-report.js';
 import { setAdvice } from '../../../text/setting-advice.js';
 
 const timeoutMs = 3000;

@@ -2,7 +2,7 @@
 
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Fault } from '../../../postgres/reports/login-report.js';
+import type { Fault } from '../../../postgres/reports/worker-report.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import { messageOf } from '../../../text/error-text.js';
 import { shellWord } from '../../../text/shell-word.js';

@@ -1,6 +1,6 @@
 /**
  * Finds what would keep this standby from taking over or from following: once a minute, and after a reload. It also
- * counts the elections that fail. The login report carries both to the diagnosis. No election depends on it.
+ * counts the elections that fail. The worker report carries both to the diagnosis. No election depends on it.
  */
 
 import type pg from 'pg';
@@ -12,7 +12,7 @@ import { keywordOf, maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Note, type ReasonCode, sentence } from '../../../core/model/reasons.js';
 import type { Registry } from '../../../core/model/types.js';
 import { classifyFailure, type FailureKind } from '../../../postgres/client/failure.js';
-import { type Fault, type LoginReport, loginRetryMs } from '../../../postgres/reports/login-report.js';
+import { type Fault, loginRetryMs, type WorkerReport } from '../../../postgres/reports/worker-report.js';
 import type { Settings } from '../../../settings/settings.js';
 import { programVersion } from '../../../terminal/version.js';
 import { abilityOf } from '../../../text/failover-effect.js';
@@ -84,7 +84,7 @@ export class ReadinessWatch {
     this.#options.sessionOnMaster.end();
   }
 
-  get report(): Pick<LoginReport, 'faults' | 'electionError'> {
+  get report(): Pick<WorkerReport, 'faults' | 'electionError'> {
     return { faults: this.#reported, electionError: this.#electionError };
   }
 

@@ -1,5 +1,5 @@
 /** Which voters would be of no use in this node's election, by the workers' reports. Only proven faults count. Pure. */
-import type { LoginReport } from '../../../postgres/reports/login-report.js';
+import type { WorkerReport } from '../../../postgres/reports/worker-report.js';
 import { type FailoverEffect, isProven } from '../../../text/failover-effect.js';
 
 const harmsFollower: readonly FailoverEffect[] = ['following', 'election', 'failover'];
@@ -7,9 +7,9 @@ const harmsFollower: readonly FailoverEffect[] = ['following', 'election', 'fail
 /** `barred`: the servers on which this node's own trial logins fail. */
 export function unfitVoters(
   self: string,
-  { faults = [] }: Pick<LoginReport, 'faults'>,
+  { faults = [] }: Pick<WorkerReport, 'faults'>,
   barred: readonly string[],
-  reports: ReadonlyMap<string, LoginReport>,
+  reports: ReadonlyMap<string, WorkerReport>,
 ): readonly string[] {
   const unfit = new Set(barred);
   if (faults.some(({ failover }) => isProven(failover) && failover !== 'following')) unfit.add(self);

@@ -1,7 +1,7 @@
 /**
- * How commands learn what a worker's trial logins, probes and checks have found, and what its HTTP listener has seen. The worker keeps a
- * session on its server, whose last statement has the report as a comment. That session is always open, because it
- * could not be opened once the logins fail.
+ * Carries a worker's report to the commands: what its trial logins, probes and checks have found, the state of backups
+ * and pools, and what its HTTP listener has seen. The worker keeps a session on its server, whose last statement has
+ * the report as a comment. That session is always open, because it could not be opened once the logins fail.
  */
 
 import type pg from 'pg';
@@ -18,7 +18,7 @@ import type { LostSocket } from './lost-socket.js';
 import type { LowDisk } from './low-disk.js';
 import type { RestoreAlert, RestoreReport, TestSummary } from './restore-report.js';
 
-export const loginReportSession = 'pgkeeper logins';
+export const workerReportSession = 'pgkeeper logins';
 /** A login that has failed is tried again after this time. */
 export const loginRetryMs = 5000;
 
@@ -91,7 +91,7 @@ export interface CheckResult {
   readonly isPartial: boolean;
 }
 
-export interface LoginReport {
+export interface WorkerReport {
   /** Only a master has them. */
   readonly poolFaults?: readonly PoolFault[];
   readonly lowDisks?: readonly LowDisk[];
@@ -196,7 +196,7 @@ const warningLengths = [maxFaultCharacters, 120, 40];
 const moreCharacters = inAscii([['more-warnings']]).length;
 
 /** Leaves out the entries that do not fit, and says so. The log and the metrics have all. */
-export function reportComment(report: LoginReport): string {
+export function reportComment(report: WorkerReport): string {
   const forms = warningLengths.map((max) => [...mainEntries(report), ...warningEntries(report, max)]);
   const { heardProxies: heard } = report;
   // These ids are no warning, so they yield to every other entry.
@@ -216,7 +216,7 @@ export function reportComment(report: LoginReport): string {
 }
 
 /** A missing entry of the backup would pass for good news, so it comes first. */
-function mainEntries(report: LoginReport): readonly Entry[] {
+function mainEntries(report: WorkerReport): readonly Entry[] {
   const { failures, endDates, listenerError, proxyGaps = [], faults = [], electionError } = report;
   const { slowLookup, formerMaster, lostSocket, unreached = [] } = report;
   const entries: Entry[] = [];
@@ -240,7 +240,7 @@ function mainEntries(report: LoginReport): readonly Entry[] {
   return entries;
 }
 
-function warningEntries(report: LoginReport, max: number): readonly Entry[] {
+function warningEntries(report: WorkerReport, max: number): readonly Entry[] {
   const { poolFaults = [], failedChecks = [], eventCommandError } = report;
   const entries: Entry[] = [];
   for (const disk of report.lowDisks ?? []) entries.push(['disk', disk]);
@@ -290,23 +290,23 @@ function inAscii(entries: readonly Entry[]): string {
   return JSON.stringify(entries).replace(/[^ -~]/g, escaped);
 }
 
-export async function showLoginReport(client: pg.Client, report: LoginReport): Promise<void> {
+export async function showWorkerReport(client: pg.Client, report: WorkerReport): Promise<void> {
   await queryWithTimeout(client, `select -- ${reportComment(report)}`, [], timeoutMs);
 }
 
 /** Selects the comment, or null. It takes the newest session, because a broken one may linger. */
-export const loginReportSql = `(select substring(a.query from '^select -- (.*)$') from pg_stat_activity a
-    where a.application_name = '${loginReportSession}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
+export const workerReportSql = `(select substring(a.query from '^select -- (.*)$') from pg_stat_activity a
+    where a.application_name = '${workerReportSession}' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
 /** The report of the worker beside that server. */
-export async function fetchLoginReport(conninfo: string): Promise<LoginReport> {
+export async function fetchWorkerReport(conninfo: string): Promise<WorkerReport> {
   const session = new KeptSession('pgkeeper report');
-  return session.run(conninfo, timeoutMs, readLoginReport).finally(() => session.end());
+  return session.run(conninfo, timeoutMs, readWorkerReport).finally(() => session.end());
 }
 
-export async function readLoginReport(client: pg.Client): Promise<LoginReport> {
-  const { rows } = await queryWithTimeout(client, `select ${loginReportSql} as comment`, [], timeoutMs);
-  return parseLoginReport((rows[0]?.['comment'] ?? null) as string | null);
+export async function readWorkerReport(client: pg.Client): Promise<WorkerReport> {
+  const { rows } = await queryWithTimeout(client, `select ${workerReportSql} as comment`, [], timeoutMs);
+  return parseWorkerReport((rows[0]?.['comment'] ?? null) as string | null);
 }
 
 type SingleKey =
@@ -322,10 +322,10 @@ type SingleKey =
   | 'formerMaster';
 
 /** An entry of a newer release is left out. A comment that was cut counts as a fault. */
-export function parseLoginReport(comment: string | null): LoginReport {
+export function parseWorkerReport(comment: string | null): WorkerReport {
   const report = { failures: [] as LoginFailure[], endDates: [] as EndDate[] };
   const errors: {
-    -readonly [Key in SingleKey]?: LoginReport[Key];
+    -readonly [Key in SingleKey]?: WorkerReport[Key];
   } = {};
   const faults: Fault[] = [];
   const proxyGaps: ProxyGap[] = [];
@@ -333,7 +333,7 @@ export function parseLoginReport(comment: string | null): LoginReport {
   const poolFaults: PoolFault[] = [];
   const failedChecks: FailedCheck[] = [];
   const lowDisks: LowDisk[] = [];
-  let backup: LoginReport['backup'];
+  let backup: WorkerReport['backup'];
   const alerts: RestoreAlert[] = [];
   let test: TestSummary | null = null;
   try {
