@@ -11,6 +11,7 @@ import { chooseRuntime, supportWarning } from './package/runtime.mjs';
 import { nodeDependency, runsOnDebianNode, systemRuntime } from './package/system-runtime.mjs';
 import { buildTarball } from './package/tarball.mjs';
 import { build, installDependencies, root } from './setup.mjs';
+import { buildSite } from './site.mjs';
 
 const usage = `npm run package [-- options]
   --format LIST   deb, rpm or tar, or several with commas (default: all that this machine can build)
@@ -76,7 +77,7 @@ function plan(work) {
   });
 }
 
-function buildPackages(work) {
+async function buildPackages(work) {
   const planned = plan(work);
   const chosen = planned.filter(({ runtime }) => runtime !== undefined);
   const obstacles = planned.flatMap(({ obstacle }) => obstacle ?? []);
@@ -90,10 +91,12 @@ function buildPackages(work) {
   mkdirSync(out, { recursive: true });
   // The user postgres must be able to read every packaged file, whatever the builder's umask is.
   process.umask(0o022);
+  const site = join(work, 'site');
+  await buildSite(site);
   const runtimes = new Set(chosen.map(({ runtime }) => runtime));
   for (const runtime of runtimes) {
     const program = mkdtempSync(join(work, 'program-'));
-    writeProgramFolder(program, runtime);
+    writeProgramFolder(program, runtime, site);
     console.log(runtime.isBundled ? `Bundling Node.js ${runtime.version}` : `Depending on ${nodeDependency}`);
     for (const { name } of chosen.filter((one) => one.runtime === runtime)) {
       const file = formats.get(name).write({ program, runtime, work: join(work, name), out });
@@ -109,7 +112,7 @@ function buildPackages(work) {
 
 const work = mkdtempSync(join(tmpdir(), 'pgkeeper-package-'));
 try {
-  buildPackages(work);
+  await buildPackages(work);
 } catch (error) {
   console.error(`The packages were not built: ${error.message}`);
   process.exitCode = 1;

@@ -4,7 +4,8 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSyn
 import { dirname, join } from 'node:path';
 import { bootstrap } from '../debian-root.mjs';
 import { chooseRuntime } from '../package/runtime.mjs';
-import { root as project } from '../setup.mjs';
+import { installDependencies, root as project } from '../setup.mjs';
+import { siteFolder } from '../site.mjs';
 
 const clone = '/home/builder/pgkeeper';
 const bundledNode = '/opt/node/bin/node';
@@ -56,6 +57,10 @@ export function buildOnDebian13(folder, file, { commit, isBundled = false } = {}
   output('tar', ['x', '-C', place], { input: sourcesOf(commit) });
   // The builder needs no registry then.
   output('cp', ['-r', join(project, 'node_modules'), place]);
+  if (existsSync(join(place, 'site'))) {
+    installDependencies(siteFolder);
+    output('cp', ['-r', join(siteFolder, 'node_modules'), join(place, 'site')]);
+  }
   output('chroot', [root, 'chown', '-R', 'builder:', clone]);
   const options = isBundled ? `-- --format deb --node ${bundledNode}` : '';
   const text = asBuilder(root, `cd ${clone}; npm run package ${options}`);

@@ -73,8 +73,9 @@ function prepareForSystemRuntime(folder) {
 }
 
 /** For the distribution's Node.js the folder has no runtime/node yet: the .deb adds the link. */
-export function writeProgramFolder(folder, runtime) {
+export function writeProgramFolder(folder, runtime, site) {
   writePortableFiles(folder, runtime.licences);
+  copy(site, join(folder, 'html'));
   const node = runtime.isBundled ? bundleRuntime(folder, runtime) : prepareForSystemRuntime(folder);
   const command = join(folder, 'bin', 'pgkeeper');
   for (const [shell, name] of Object.entries(completionFiles))

@@ -29,7 +29,7 @@ export function writeSystemTree(tree, program, zshFolder) {
   link(join(lib, 'deploy'), join(share, 'pgkeeper'));
 
   const documents = manifest.files.filter((name) => !programFiles.includes(name));
-  for (const name of [...documents, 'THIRD-PARTY-LICENSES']) move(name, join('doc/pgkeeper', name));
+  for (const name of [...documents, 'html', 'THIRD-PARTY-LICENSES']) move(name, join('doc/pgkeeper', name));
   write(join(share, 'man/man1/pgkeeper.1.gz'), compressed(readFileSync(join(lib, manifest.man))));
 
   const folders = {
