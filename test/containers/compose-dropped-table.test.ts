@@ -8,7 +8,7 @@ import { applicationSql, errorsDuring } from '../support/pool-client.js';
 
 test('from an empty cluster to a recovered table, beside a client that gets no error', async (context) => {
   const project = await ComposeProject.prepare({
-    'compose.override.yaml': manualBlock('containers.md', 'x-backups'),
+    'compose.override.yaml': manualBlock('compose-backups.md', 'x-backups'),
   });
   context.after(() => project.box.stop());
   const operator = {

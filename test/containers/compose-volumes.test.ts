@@ -43,7 +43,7 @@ const orders = () => operator.sql("select string_agg(id::text, ',' order by id) 
 
 before(async () => {
   project = await ComposeProject.prepare({
-    'compose.override.yaml': manualBlock('containers.md', 'x-backups'),
+    'compose.override.yaml': manualBlock('compose-backups.md', 'x-backups'),
   });
   await project.withLogs(async () => {
     await project.compose('up', '--wait');
@@ -120,12 +120,12 @@ test("after the loss of all nodes' volumes they wait, and the manual's steps bri
     for (const node of nodes)
       await untilLogged(node, /no node has data, but the stanza main of the backup repository has a cluster/);
     assert.equal(await project.exec('n1', 'ls', '/var/lib/pgkeeper'), 'data.pgkeeper-lock');
-    await succeeds(manualBlock('containers.md', 'PGKEEPER_FROM_BACKUP='));
+    await succeeds(manualBlock('compose-backups.md', 'PGKEEPER_FROM_BACKUP='));
     assert.equal(await orders(), '1,2');
     assert.doesNotMatch(await project.log('n1'), /backup setup/);
-    await succeeds(manualBlock('containers.md', 'restart --pending'));
+    await succeeds(manualBlock('compose-backups.md', 'restart --pending'));
     await untilBackups(operator, 1);
-    await succeeds(manualBlock('containers.md', 'for name in n3 n2 n1; do'));
+    await succeeds(manualBlock('compose-backups.md', 'for name in n3 n2 n1; do'));
     await until('check passes', () => project.exec('n1', 'pgkeeper', 'check').then(() => true), 60_000, 1000);
   }));
 
@@ -135,7 +135,7 @@ test('the backups of the restored cluster restore an earlier time', () =>
     const time = await operator.sql('select now()');
     await insertAndArchive(4);
     await loseVolumes(...nodes);
-    await succeeds(manualBlock('containers.md', 'PGKEEPER_TARGET_TIME=').replace(/'.*?'/, `'${time}'`));
+    await succeeds(manualBlock('compose-backups.md', 'PGKEEPER_TARGET_TIME=').replace(/'.*?'/, `'${time}'`));
     assert.equal(await orders(), '1,2,3');
     await project.exec(
       'n1',
@@ -143,14 +143,14 @@ test('the backups of the restored cluster restore an earlier time', () =>
       '-c',
       manualBlock('backups.md', 'stanza-create').replace('main', 'earlier'),
     );
-    await succeeds(manualBlock('containers.md', 'restart --pending').replaceAll('main', 'earlier'));
+    await succeeds(manualBlock('compose-backups.md', 'restart --pending').replaceAll('main', 'earlier'));
     await untilBackups(operator, 1);
   }));
 
 test('a new stanza lets the nodes begin with an empty cluster', () =>
   project.withLogs(async () => {
     await loseVolumes(...nodes);
-    const override = manualBlock('containers.md', 'x-backups');
+    const override = manualBlock('compose-backups.md', 'x-backups');
     project.write(
       'compose.override.yaml',
       override.replace('environment:', '$&\n    PGBACKREST_STANZA: second'),

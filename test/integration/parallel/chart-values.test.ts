@@ -49,7 +49,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
 
   test("the manual's pager reaches the settings with its variables", () => {
     const manual = readFileSync(join(chart, '../../../docs/kubernetes.md'), 'utf8');
-    const [, values = ''] = /## Get paged.*?```yaml\n(.*?)```/s.exec(manual) ?? [];
+    const [, values = ''] = /## Send alerts.*?```yaml\n(.*?)```/s.exec(manual) ?? [];
     assert.match(
       settingsOf(values),
       /event_command = 'curl .*"\$PGKEEPER_EVENT: \$PGKEEPER_SENTENCE" "ALERT_URL"'/,
