@@ -1,11 +1,13 @@
 // `npm test [-- PATTERN]`: fetches what is missing, checks style and types, and runs the tests.
 //
 // The unit tests come first. The simulation uses the CPU time that they and the tests on real servers leave.
+
 import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
 import { build, compile, installDependencies, root, systemServer } from './setup.mjs';
+import { siteFolder } from './site.mjs';
 import { bundleTests } from './tests/bundles.mjs';
 import { testsOf } from './tests/changes.mjs';
 import { chooseForCi, describeChoice, runsOnNewest } from './tests/ci-choice.mjs';
@@ -185,6 +187,8 @@ if (!values['no-build']) {
   build();
 }
 const beyondMainPaths = expected.filter((job) => needsServer(job) && !isInMainPart(job));
+// Here, because a test gets none of the certificates that npm may need.
+if (expected.some(({ name }) => name.endsWith('/manual-site'))) installDependencies(siteFolder);
 const programs = await Programs.prepare(kindsOfPrograms(expected), beyondMainPaths);
 const findServer = () => (usesCurrent ? programs.currentServer(values.bin) : programs.mainServer(values.bin));
 // An unusable PostgreSQL ends the run here, before any test starts.

@@ -57,6 +57,7 @@ function writeBrowserFiles(root: string, out: string, pages: readonly Page[]): v
 /** `root` is the repository. Returns the number of pages. */
 export async function buildSite(root: string, out: string): Promise<number> {
   const pages = readPages(root);
+  const files = linkedFiles(root, pages);
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     readonly version: string;
   };
@@ -66,7 +67,7 @@ export async function buildSite(root: string, out: string): Promise<number> {
     configPath: false,
     config: (config) => configure(config, pages, { version, chapters }),
   }).write();
-  for (const file of linkedFiles(pages)) {
+  for (const file of files) {
     const copy = join(out, sitePathOf(file));
     mkdirSync(dirname(copy), { recursive: true });
     copyFileSync(join(root, file), copy);

@@ -1,5 +1,5 @@
 /** Reads the pages of the manual, and the contents that docs/README.md gives them. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Token } from 'markdown-it';
 import { markdown, referencesIn, textOf } from './markdown.ts';
@@ -57,12 +57,16 @@ export function chaptersOf({ source, text }: Page): readonly Chapter[] {
   }));
 }
 
-/** The pictures and other files, apart from pages, to which the pages refer. */
-export function linkedFiles(pages: readonly Page[]): readonly string[] {
-  const targets = pages.flatMap(({ source, tokens }) =>
-    referencesIn(tokens).flatMap(
-      ([token, attribute]) => targetOf(source, String(token.attrGet(attribute))) ?? [],
-    ),
-  );
-  return [...new Set(targets)].filter((target) => !pages.some(({ source }) => source === target));
+/** The pictures and other files, apart from pages, to which the pages refer. Throws if one is missing. */
+export function linkedFiles(root: string, pages: readonly Page[]): readonly string[] {
+  const files = new Set<string>();
+  for (const { source, tokens } of pages)
+    for (const [token, attribute] of referencesIn(tokens)) {
+      const target = targetOf(source, String(token.attrGet(attribute)));
+      if (target === null || pages.some((page) => page.source === target)) continue;
+      if (!existsSync(join(root, target)))
+        throw new Error(`${source} links to ${target}, which does not exist`);
+      files.add(target);
+    }
+  return [...files];
 }

@@ -62,7 +62,8 @@ test('the .deb on a clean Debian 12', async (t) => {
     assert.equal(host.run('dpkg --verify pgkeeper'), '');
     assert.doesNotMatch(host.run('systemctl list-unit-files'), /pgkeeper/);
     host.run(`cd /usr/share; ls man/man1/pgkeeper.1.gz bash-completion/completions/pgkeeper \
-      zsh/vendor-completions/_pgkeeper fish/vendor_completions.d/pgkeeper.fish /usr/lib/pgkeeper/deploy/grants.sql`);
+      zsh/vendor-completions/_pgkeeper fish/vendor_completions.d/pgkeeper.fish /usr/lib/pgkeeper/deploy/grants.sql \
+      doc/pgkeeper/html/index.html doc/pgkeeper/html/search-entries.js`);
   });
 
   await t.test('runs the demo', () => assertDemoWorked(host.attempt('pgkeeper demo')));

@@ -137,7 +137,7 @@ test('a missing locale is named, also for a column and for a database that refus
 });
 
 test("the manual's query for postgres_exporter works on a standby with slots", async () => {
-  const page = readFileSync(join(program, '../../docs/monitoring.md'), 'utf8');
+  const page = readFileSync(join(program, '../../docs/prometheus.md'), 'utf8');
   const sql = /query: >(.*?)metrics:/s.exec(page)?.[1] ?? assert.fail('no query');
   await standby.query(`select pg_create_physical_replication_slot('unused', true)`);
   assert.notDeepEqual(await standby.query(sql), []);

@@ -188,9 +188,11 @@ test('a master without its lease shows, with the time that it has left', async (
   assert.equal((await scraperOf(fullView)()).value('pgkeeper_master_without_lease'), '0');
 });
 
-test('monitoring.md lists every metric and alert, and the alerts use only metrics that exist', async () => {
+test('the manual lists every metric and alert, and the alerts use only metrics that exist', async () => {
   const { text } = await scraperOf(fullView)();
-  const manual = readFileSync(join(deployFolder, '../docs/monitoring.md'), 'utf8');
+  const manual = ['metrics', 'prometheus']
+    .map((page) => readFileSync(join(deployFolder, `../docs/${page}.md`), 'utf8'))
+    .join();
   const rules = readFileSync(join(deployFolder, 'prometheus/pgkeeper-alerts.yml'), 'utf8');
   for (const [, name] of [...text.matchAll(/^# TYPE pgkeeper_(\w+)/gm), ...rules.matchAll(/alert: (\w+)/g)])
     assert.ok(manual.includes(`\`${name}\``), name);

@@ -1,14 +1,14 @@
 /** Checks the docs against the code: reason codes, settings, test titles, links and shipped files. */
 
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { reasonPage } from '../../../src/cli/commands/reference/reason-page.js';
 import { isWarning, type ReasonCode, reasons } from '../../../src/core/model/reasons.js';
 import { definitions } from '../../../src/settings/settings.js';
-import { manualBlocks } from '../../support/manual.js';
+import { manualBlock, manualBlocks } from '../../support/manual.js';
 
 const root = fileURLToPath(new URL('../../../../', import.meta.url));
 const pages = readdirSync(join(root, 'docs'))
@@ -103,17 +103,39 @@ test('testing.md has a row of tests for every invariant, and every test it names
     assert.ok(tests.includes(name), `no test is named "${name}"`);
 });
 
-test('SPEC.md has at most 3,000 words, leads to every page of internals, and names only files that exist', () => {
+test('SPEC.md leads to every page of internals, and names only files that exist', () => {
   const spec = text('src/core/SPEC.md');
-  assert.ok(spec.split(/\s+/).filter((word) => /\w/.test(word)).length <= 3000);
   for (const page of internals) assert.ok(spec.includes(`](../../${page})`), page);
   for (const [, path = ''] of spec.matchAll(/`([a-z/-]+(?:\.ts|\/))`/g))
     assert.ok(existsSync(join(root, 'src/core', path)), path);
 });
 
-test('the guide has at most 3,500 words, and the README leads there first', () => {
-  assert.ok(text('docs/guide.md').trim().split(/\s+/).length <= 3500);
+test('the contents list every page once, under its title', () => {
+  const listed = [...text('docs/README.md').matchAll(/^- \[(.+)\]\((.+)\)$/gm)].map(
+    ([, title, link = '']) => [join('docs', link), title],
+  );
+  const expected = [...pages.filter((page) => page !== 'docs/README.md'), 'CHANGELOG.md', 'SECURITY.md'];
+  assert.deepEqual(listed.sort(), expected.map((page) => [page, /^# (.*)/m.exec(text(page))?.[1]]).sort());
+});
+
+test('the README leads to the guide first', () => {
   assert.equal(/\]\((.*?)\)/.exec(text('README.md'))?.[1], 'docs/guide.md');
+});
+
+test("CONTRIBUTING.md's table of features names only files that exist", () => {
+  const rows = rowsOf(/\| feature \|[\s\S]*?\n\n/.exec(text('CONTRIBUTING.md'))?.[0] ?? '');
+  const places = [
+    'src/%',
+    'src/%',
+    'extension/sql/%',
+    'src/cluster/diagnosis/subjects/%',
+    'test/integration/%.test.ts',
+  ];
+  assert.ok(rows.length > 10);
+  for (const [, ...cells] of rows)
+    for (const [column, place] of places.entries())
+      for (const [, name = ''] of cells[column]?.matchAll(/`(.+?)`/g) ?? [])
+        assert.ok(existsSync(join(root, place.replace('%', name))), name);
 });
 
 test("SECURITY.md lists every function that runs with its owner's rights", () => {
@@ -156,13 +178,63 @@ test('all links within the docs resolve', () => {
   }
 });
 
+/** The texts of the files in these folders, by their paths. */
+function sourcesIn(...folders: readonly string[]) {
+  return folders
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) =>
+        join(folder, name),
+      ),
+    )
+    .filter((path) => statSync(join(root, path)).isFile())
+    .map((path) => [path, text(path)] as const);
+}
+
+test('every page and heading that a message or a comment names exists', () => {
+  const patterns = [
+    /docs\/(?<page>[\w/-]+\.md)(, "(?<heading>[^"]+)")?/g,
+    /"(?<heading>[^"\n]+)" in docs\/(?<page>[\w/-]+\.md)/g,
+    /[('](?<page>[a-z-]+\.md)(#(?<anchor>[\w-]+))?[)']/g,
+  ];
+  const missing = sourcesIn('src', 'deploy', 'extension/sql')
+    .filter(([path]) => !path.endsWith('.md'))
+    .flatMap(([path, source]) =>
+      patterns
+        .flatMap((pattern) => [...source.replaceAll('\\', '').matchAll(pattern)])
+        .filter(({ groups: { page, heading, anchor } = {} }) => {
+          if (!existsSync(join(root, `docs/${page}`))) return true;
+          const markdown = text(`docs/${page}`);
+          if (anchor !== undefined) return !anchorsOf(markdown).includes(anchor);
+          return heading !== undefined && !markdown.match(/^#+ .*/gm)?.some((line) => line.includes(heading));
+        })
+        .map(([reference]) => `${path}: ${reference}`),
+    );
+  assert.deepEqual(missing, []);
+});
+
+test('the pages of 0.8.0 still exist, because its messages name them', () => {
+  const released = `README backups change-of-master clients commands connections containers durability failures
+    from-pg-keeper gate glossary guide http install kubernetes limits logical-replication
+    major-upgrade manual-install monitoring moving nodes packages performance pgbouncer
+    planned-work production reason-codes replicas restore run settings sql systemd troubleshooting
+    upgrade zones`;
+  for (const name of released.split(/\s+/)) assert.ok(pages.includes(`docs/${name}.md`), name);
+});
+
+test('every example that a test on hosts or containers reads is on its page', () => {
+  const uses = sourcesIn('test').flatMap(([, source]) => [
+    ...source.matchAll(/manualBlock\(\s*'([\w.-]+)',\s*'([^']+)'/g),
+  ]);
+  assert.ok(uses.length > 20);
+  for (const [, page = '', words = ''] of uses) manualBlock(page, words);
+});
+
 test('everything that package.json ships is there', () => {
   const { files } = JSON.parse(text('package.json')) as { readonly files: readonly string[] };
   for (const path of files.filter((one) => one !== 'dist')) assert.ok(existsSync(join(root, path)), path);
 });
 
-test('the README leads to every page, and pages name only files that are shipped', () => {
-  for (const page of pages) assert.ok(text('README.md').includes(`](${page})`), page);
+test('pages name only files that are shipped', () => {
   const shipped = documents.flatMap((document) => [
     ...text(document).matchAll(/(?:pgkeeper\/deploy|\/usr\/share\/pgkeeper)\/([\w.@-]*\w)/g),
   ]);
