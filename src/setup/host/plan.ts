@@ -1,13 +1,15 @@
 /** The steps of `init`, `join` and `uninstall`. Each is printed once: in a plan, or when it runs. */
 
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { printStderr } from '../../terminal/output.js';
+import { printStderr, wrapped } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { messageOf } from '../../text/error-text.js';
 
 /** A step must be safe to repeat, because an interrupted command is finished by running it again. */
 export interface Step {
   readonly text: string;
+  /** Printed instead of a `text` with a long list: a heading, and the lines below it. */
+  readonly lines?: readonly string[];
   readonly run: () => void | Promise<void>;
   /** The step changes no file of the server, so it can run before another manager stops. */
   readonly isPreparatory?: boolean;
@@ -17,9 +19,23 @@ export interface Step {
 
 const listed = new WeakSet<Step>();
 
+/** A terminal gets wrapped lines. In a log, a sentence stays in one line, so that it can be searched for. */
+function stepText(label: string, { text, lines = [text] }: Step): string {
+  if (isSupervised()) return label + text;
+  const indent = ' '.repeat(label.length);
+  const width = process.stderr.columns || Number.POSITIVE_INFINITY;
+  return label + lines.map((line) => wrapped(line, indent, width)).join(`\n${indent}  `);
+}
+
+/** Lays out a list of names for `lines`. */
+export function listLines(names: readonly string[]): readonly string[] {
+  return wrapped(names.join(', '), '', 70).split('\n');
+}
+
 /** Give it the steps only for a dry run, or before a question. */
 export function showPlan(title: string, steps: readonly Step[], notes: readonly string[] = []): void {
-  if (!isSupervised()) printStderr([title, ...steps.map(({ text }, i) => `  ${i + 1}. ${text}`)].join('\n'));
+  if (!isSupervised())
+    printStderr([title, ...steps.map((step, i) => stepText(`  ${i + 1}. `, step))].join('\n'));
   if (!isSupervised()) for (const step of steps) listed.add(step);
   for (const note of notes) printStderr(`note: ${note}`);
 }
@@ -28,7 +44,8 @@ const againHint = 'Fix the cause and run the same command again. It continues fr
 
 export async function runSteps(steps: readonly Step[]): Promise<void> {
   for (const [i, step] of steps.entries()) {
-    printStderr(`[${i + 1}/${steps.length}] ${listed.has(step) ? 'running' : step.text}`);
+    const label = `[${i + 1}/${steps.length}] `;
+    printStderr(listed.has(step) ? `${label}running` : stepText(label, step));
     try {
       await step.run();
     } catch (error) {

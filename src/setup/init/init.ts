@@ -18,7 +18,7 @@ import { newServerRules, workerRules } from '../host/hba-rules.js';
 import { backupEnding, editFile, findBlock, withBlock } from '../host/marked-block.js';
 import { createServer } from '../host/new-server.js';
 import { storePassword, workerRole } from '../host/password.js';
-import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { dryRunEnd, listLines, runSteps, type Step, showPlan } from '../host/plan.js';
 import { makeSocketFolder, removeSettings, writeSettings } from '../host/server-settings.js';
 import { migrationAs, withSuperuser } from '../host/superuser.js';
 import {
@@ -177,6 +177,11 @@ function serverSteps(ready: PreparedInit, options: InitOptions, { beforeStart }:
     steps.push(
       {
         text: `set ${Object.keys(settings).join(', ')} in ${directory.configFile}${stale.length === 0 ? '' : `, and remove the old ${stale.join(', ')}`} (copy: *${backupEnding})`,
+        lines: [
+          `set these in ${directory.configFile} (copy: *${backupEnding}):`,
+          ...listLines(Object.keys(settings)),
+          ...(stale.length === 0 ? [] : [`and remove the old ${stale.join(', ')}`]),
+        ],
         run: () => {
           writeSettings(directory.configFile, dataDirectory, settings);
           removeSettings(directoryAt(dataDirectory), (name) => ready.staleSettings.includes(name));

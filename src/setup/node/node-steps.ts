@@ -15,12 +15,14 @@ import { type LocalServer, restartServer, startServer } from './local-server.js'
 
 export function installSteps({ services }: LocalServer): readonly Step[] {
   if (services === null) return [];
-  const parts = [
-    `install ${[...services.files.keys()].join(' and ')}`,
+  const files = [...services.files.keys()];
+  const switches = [
     ...(services.enablesServer ? [`enable ${services.server}`] : []),
     ...services.toDisable.map(({ name }) => `disable ${name}, which would start the same server`),
   ];
-  return [{ text: parts.join('; '), run: () => installServices(services), isPreparatory: true }];
+  const text = [`install ${files.join(' and ')}`, ...switches].join('; ');
+  const lines = ['install these systemd files:', ...files, ...switches.map((one) => `and ${one}`)];
+  return [{ text, lines, run: () => installServices(services), isPreparatory: true }];
 }
 
 export function workerSteps({ services }: LocalServer): readonly Step[] {

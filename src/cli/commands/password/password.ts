@@ -27,7 +27,7 @@ import { validateNewPassword } from '../../../setup/host/password.js';
 import { directoryAt } from '../../../setup/node/local-server.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { askPassword, passwordInFile } from '../../../terminal/given-password.js';
-import { printJson, printStderr } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { apply } from './apply.js';
 import { type Local, onMaster, writeVerifier } from './role.js';
@@ -69,8 +69,10 @@ export async function runPassword(step: PasswordStep, options: PasswordOptions):
     throw refused('pgkeeper run manages the password of this node', [
       'Change its --password-file (docs/run.md, "Change the password").',
     ]);
-  if (step === 'prepare')
-    await prepare(local, given ?? (await askPassword(`user ${local.role} (the new one)`)));
+  if (step === 'prepare') {
+    const lines = await prepare(local, given ?? (await askPassword(`user ${local.role} (the new one)`)));
+    (options.json === true ? printStderr : print)(lines.join('\n'));
+  }
   if (step === 'restore') await restore(local, options.username);
   const outcome = step === 'apply' ? { waiting: await apply(local, timeoutMs, options.username) } : {};
   if (options.json === true) printJson({ step, role: local.role, passfile: local.passfile, ...outcome });
@@ -88,8 +90,8 @@ function localAt(place: string): Local {
   return { place, login, role: target.user, passfile, password };
 }
 
-/** Preparing the present password cancels a change that was not applied. */
-async function prepare(local: Local, next: string): Promise<void> {
+/** Returns the confirmation. Preparing the present password cancels a change that was not applied. */
+async function prepare(local: Local, next: string): Promise<readonly string[]> {
   const { login, passfile, password } = local;
   const earlier = await followPasswordChange(login, [], false);
   if (earlier?.next !== next) {
@@ -100,13 +102,15 @@ async function prepare(local: Local, next: string): Promise<void> {
     if (next !== password) validateNewPassword(next);
     if (earlier !== null) await verifyNotApplied(local, earlier);
     await cancelPasswordChange(passfile);
-    if (next === password)
-      return printStderr('this host uses that password already; no change is prepared here');
+    if (next === password) return ['This host already uses that password, so no change is prepared here.'];
     replaceFile(preparedFileOf(passfile), `${next}\n${password}\n`);
   }
-  printStderr(
-    'this host accepts both passwords now. Do the same on every other host. Then, on the master: pgkeeper password apply',
-  );
+  return [
+    `The new password is stored on this host, in ${preparedFileOf(passfile)}.`,
+    `The worker here can use either password. The role ${local.role} was not changed. Next:`,
+    '  1. On every other host, run this with the same password: pgkeeper password prepare',
+    '  2. Then, on the master, run: pgkeeper password apply',
+  ];
 }
 
 /** The prepared file may be this host's only copy of the role's password. */
