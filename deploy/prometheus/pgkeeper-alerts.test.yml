@@ -21,7 +21,7 @@ tests:
           - exp_labels: { severity: critical, code: no-master, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no master.'
-              description: 'Run pgkeeper explain on any node. It names what blocks the election.'
+              description: 'Writes fail. Run pgkeeper explain on any node to see why no standby has taken over.'
 
   - name: a master without its lease has its own alert, and is not missing
     interval: 1m
@@ -40,7 +40,7 @@ tests:
           - exp_labels: { severity: critical, code: without-lease, cluster_name: 'c' }
             exp_annotations:
               summary: 'The master of cluster c runs without its lease.'
-              description: 'Start its worker, or let that reach a majority. It is replaced after worker_grace, or stays if no node could take over; pgkeeper status says which.'
+              description: 'The worker on the master is down, or cannot reach a majority of the nodes. Start the worker, or repair the network. Otherwise a standby takes over after worker_grace, if one can. pgkeeper status shows what will happen.'
 
   - name: scrapes that overlap a switchover are no alert, two lasting masters are
     interval: 1m
@@ -59,7 +59,7 @@ tests:
           - exp_labels: { severity: critical, code: second-writable, cluster_name: 'c' }
             exp_annotations:
               summary: 'More than one node of cluster c says that it is master.'
-              description: 'Check that no two clusters share this cluster_name. If none do, stop the clients and run pgkeeper status on each master.'
+              description: 'Check that no two clusters share this cluster_name. If the name is unique, stop your applications and run pgkeeper status on each master.'
 
   - name: a lasting commit hold
     interval: 1m
@@ -76,7 +76,7 @@ tests:
           - exp_labels: { severity: critical, code: commits-wait, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
               summary: 'Commits wait on n1 of cluster c.'
-              description: 'Run pgkeeper status. Bring back the voters or standbys that it names.'
+              description: 'Applications hang in COMMIT. Run pgkeeper status, and bring back the servers that it reports as missing.'
 
   - name: a gate that stays closed on a writable server
     interval: 1m
@@ -93,7 +93,7 @@ tests:
           - exp_labels: { severity: critical, code: gate-closed, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
               summary: 'The commit gate refuses commits on n1 of cluster c.'
-              description: 'Run pgkeeper status. Its worker has no lease, or cannot reach the gate; its log says which.'
+              description: 'Writes fail, because the worker lacks the votes of a majority or cannot reach the pg_keeper module in PostgreSQL. Run pgkeeper status, and read the log of the worker.'
 
   - name: a restart of a worker is no alert, a stopped worker is
     interval: 1m
@@ -112,7 +112,7 @@ tests:
           - exp_labels: { severity: critical, code: no-worker, job: 'pgkeeper', instance: 'h1:8008' }
             exp_annotations:
               summary: 'The worker at h1:8008 does not answer.'
-              description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become master, and a master loses its lease.'
+              description: 'Run systemctl status pgkeeper on that host. Without its worker, a standby cannot be promoted, and a master is soon replaced.'
 
   - name: a server that stays down
     interval: 1m
@@ -128,8 +128,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, code: unreachable, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
-              summary: 'The worker of n1 in cluster c cannot reach its server.'
-              description: "Read the worker's log and the server's log on that host."
+              summary: 'The worker of n1 in cluster c cannot connect to PostgreSQL.'
+              description: "PostgreSQL is probably down. On that host, read the PostgreSQL log and the worker's log."
 
   - name: only the master reports degraded synchronous replication
     interval: 1m
@@ -155,8 +155,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, code: degraded, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
-              summary: 'Commits in cluster c wait for fewer standbys than configured.'
-              description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, the loss of the master can lose commits.'
+              summary: 'Commits in cluster c are confirmed by fewer standbys than configured.'
+              description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, you can lose commits if the master fails.'
 
   - name: commits are in one zone
     interval: 1m
@@ -175,7 +175,7 @@ tests:
           - exp_labels: { severity: warning, code: one-zone, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
               summary: 'Commits in cluster c do not reach a second zone.'
-              description: "Run pgkeeper check. Until this ends, the loss of the master's zone can lose commits."
+              description: "You can lose commits if the master's zone fails. Run pgkeeper check for the fix."
 
   - name: only the master is expected to hold votes
     interval: 1m
@@ -201,8 +201,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, code: node-lost, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
-              summary: 'Master n1 of cluster c lacks a vote.'
-              description: 'Run pgkeeper status, and bring the missing node or witness back. One more loss may leave no majority.'
+              summary: 'Master n1 of cluster c is missing the vote of a node or witness.'
+              description: 'Run pgkeeper status, and bring the missing node or witness back. If another server fails, the cluster may lose its majority and stop accepting writes.'
 
   - name: a peer that stops answering
     interval: 1m
@@ -218,7 +218,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, code: node-lost, cluster_name: 'c', peer: 'n2' }
             exp_annotations:
-              summary: 'A node of cluster c does not reach n2.'
+              summary: 'A node of cluster c cannot reach n2.'
               description: 'Run pgkeeper check. It tests every connection between the nodes.'
 
   - name: a standby without a WAL receiver, but not a master
@@ -242,7 +242,7 @@ tests:
           - exp_labels: { severity: critical, code: not-streaming, cluster_name: 'c', node_name: 'n2' }
             exp_annotations:
               summary: 'Standby n2 of cluster c receives no WAL.'
-              description: "Read that server's log. Look for removed WAL, a refused password or a network fault."
+              description: "Run pgkeeper status, or read the PostgreSQL log of that standby. Common causes are WAL that the master has removed, a wrong password and a network fault."
 
   - name: a burst of lag is no alert, lasting lag is
     interval: 1m
@@ -259,7 +259,7 @@ tests:
           - exp_labels: { severity: warning, code: far-behind, cluster_name: 'c', node_name: 'n2' }
             exp_annotations:
               summary: 'Standby n2 of cluster c is more than 256 MB behind.'
-              description: 'Look for long queries, paused replay or a slow disk on that standby. Its promotion would have to replay this WAL first.'
+              description: 'Look for long queries, paused replay or a slow disk on that standby. A failover to it would take longer, because it must replay this WAL first.'
 
   - name: a slot that retains ever more WAL
     interval: 1m
@@ -276,7 +276,7 @@ tests:
           - exp_labels: { severity: warning, code: wal-room-short, cluster_name: 'c', slot: 's' }
             exp_annotations:
               summary: 'Slot s retains more than 5 GB of WAL in cluster c.'
-              description: 'Bring the node of that slot back, or remove it with pgkeeper del-node. Set max_slot_wal_keep_size to protect the disk.'
+              description: 'Bring back the node that uses this slot, or remove it with pgkeeper del-node. Set max_slot_wal_keep_size to protect the disk.'
 
   - name: one late timer among thousands
     interval: 1m
@@ -295,7 +295,7 @@ tests:
           - exp_labels: { severity: warning, code: overloaded, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
               summary: 'The worker of n1 in cluster c stalled for more than 0.5 s.'
-              description: "Look for swapping or a lack of CPU on that host. A master's worker that stalls for lease_ttl loses its lease."
+              description: "Look for swapping or a lack of CPU on that host. If the master's worker stalls for longer than lease_ttl, a failover can follow."
 
   - name: a forgotten pause
     interval: 1m
@@ -402,7 +402,7 @@ tests:
           - exp_labels: { severity: critical, code: login-fails, cluster_name: 'c' }
             exp_annotations:
               summary: 'A node of cluster c cannot open a new connection to a server.'
-              description: 'Open sessions still work, but a failover may fail. pgkeeper status shows the error.'
+              description: 'Existing connections still work, but a failover may fail. Run pgkeeper status to see the error.'
 
   - name: a certificate from 30 days before its end until its renewal
     interval: 1m
@@ -419,7 +419,7 @@ tests:
           - exp_labels: { severity: warning, code: expires-soon, cluster_name: 'c', kind: 'server-certificate', subject: 'n1' }
             exp_annotations:
               summary: 'In cluster c, the server-certificate of n1 expires within 30 days.'
-              description: 'Renew it, and reload the server. pgkeeper check shows the date.'
+              description: 'New connections fail once it has expired. Renew it, and reload PostgreSQL. pgkeeper check shows the date.'
       - alertname: PgkeeperExpiresSoon
         eval_time: 13m
         exp_alerts: []
@@ -445,7 +445,7 @@ tests:
           - exp_labels: { severity: critical, code: archive-failing, cluster_name: 'c', node_name: 'n1' }
             exp_annotations:
               summary: 'n1 of cluster c cannot archive its WAL.'
-              description: 'A restore would lack the newest commits, and WAL fills the disk. The log of that server has the reason.'
+              description: 'A restore would lack the newest commits, and WAL fills the disk. Look for the error in pgkeeper status or in the PostgreSQL log.'
       - alertname: PgkeeperArchiveBehind
         eval_time: 12m
         exp_alerts:
@@ -473,7 +473,7 @@ tests:
           - exp_labels: { severity: warning, code: backup-overdue, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
-              description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'
+              description: 'Run pgkeeper status. If your own job or the Helm chart takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
       - alertname: PgkeeperBackupOverdue
         eval_time: 135m
         exp_alerts: []
@@ -493,7 +493,7 @@ tests:
           - exp_labels: { severity: warning, code: backup-overdue, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
-              description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'
+              description: 'Run pgkeeper status. If your own job or the Helm chart takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
 
   - name: a lasting finding fires, also while no worker has a diagnosis, but not from a worker that is cut off
     interval: 1m

@@ -56,7 +56,7 @@ groups:
           code: no-master
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has no master.'
-          description: 'Run pgkeeper explain on any node. It names what blocks the election.'
+          description: 'Writes fail. Run pgkeeper explain on any node to see why no standby has taken over.'
 
       - alert: PgkeeperMasterWithoutLease
         expr: max by (cluster_name) (pgkeeper_master_without_lease) == 1
@@ -66,7 +66,7 @@ groups:
           code: without-lease
         annotations:
           summary: 'The master of cluster {{ $labels.cluster_name }} runs without its lease.'
-          description: 'Start its worker, or let that reach a majority. It is replaced after worker_grace, or stays if no node could take over; pgkeeper status says which.'
+          description: 'The worker on the master is down, or cannot reach a majority of the nodes. Start the worker, or repair the network. Otherwise a standby takes over after worker_grace, if one can. pgkeeper status shows what will happen.'
 
       - alert: PgkeeperTwoMasters
         expr: sum by (cluster_name) (pgkeeper_is_master) > 1
@@ -76,7 +76,7 @@ groups:
           code: second-writable
         annotations:
           summary: 'More than one node of cluster {{ $labels.cluster_name }} says that it is master.'
-          description: 'Check that no two clusters share this cluster_name. If none do, stop the clients and run pgkeeper status on each master.'
+          description: 'Check that no two clusters share this cluster_name. If the name is unique, stop your applications and run pgkeeper status on each master.'
 
       - alert: PgkeeperCommitsHeld
         expr: |
@@ -88,7 +88,7 @@ groups:
           code: commits-wait
         annotations:
           summary: 'Commits wait on {{ $labels.node_name }} of cluster {{ $labels.cluster_name }}.'
-          description: 'Run pgkeeper status. Bring back the voters or standbys that it names.'
+          description: 'Applications hang in COMMIT. Run pgkeeper status, and bring back the servers that it reports as missing.'
 
       - alert: PgkeeperGateClosed
         expr: |
@@ -100,7 +100,7 @@ groups:
           code: gate-closed
         annotations:
           summary: 'The commit gate refuses commits on {{ $labels.node_name }} of cluster {{ $labels.cluster_name }}.'
-          description: 'Run pgkeeper status. Its worker has no lease, or cannot reach the gate; its log says which.'
+          description: 'Writes fail, because the worker lacks the votes of a majority or cannot reach the pg_keeper module in PostgreSQL. Run pgkeeper status, and read the log of the worker.'
 
       - alert: PgkeeperWorkerDown
         expr: |
@@ -113,7 +113,7 @@ groups:
           code: no-worker
         annotations:
           summary: 'The worker at {{ $labels.instance }} does not answer.'
-          description: 'Run systemctl status pgkeeper on that host. Without its worker, a node cannot become master, and a master loses its lease.'
+          description: 'Run systemctl status pgkeeper on that host. Without its worker, a standby cannot be promoted, and a master is soon replaced.'
 
       # No failover depends on a replica, so its alerts get the value 1, and are warnings.
       - record: pgkeeper:troubled_replica
@@ -129,8 +129,8 @@ groups:
           severity: '{{ if eq $value 0.0 }}critical{{ else }}warning{{ end }}'
           code: unreachable
         annotations:
-          summary: 'The worker of {{ $labels.node_name }} in cluster {{ $labels.cluster_name }} cannot reach its server.'
-          description: "Read the worker's log and the server's log on that host."
+          summary: 'The worker of {{ $labels.node_name }} in cluster {{ $labels.cluster_name }} cannot connect to PostgreSQL.'
+          description: "PostgreSQL is probably down. On that host, read the PostgreSQL log and the worker's log."
 
       - record: pgkeeper:down_node
         expr: |
@@ -146,8 +146,8 @@ groups:
           severity: '{{ if eq $value 0.0 }}critical{{ else }}warning{{ end }}'
           code: degraded
         annotations:
-          summary: 'Commits in cluster {{ $labels.cluster_name }} wait for fewer standbys than configured.'
-          description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, the loss of the master can lose commits.'
+          summary: 'Commits in cluster {{ $labels.cluster_name }} are confirmed by fewer standbys than configured.'
+          description: 'Bring a standby back, or correct its name in synchronous_standby_names. Until then, you can lose commits if the master fails.'
 
       - alert: PgkeeperOneZone
         expr: |
@@ -160,7 +160,7 @@ groups:
           code: one-zone
         annotations:
           summary: 'Commits in cluster {{ $labels.cluster_name }} do not reach a second zone.'
-          description: "Run pgkeeper check. Until this ends, the loss of the master's zone can lose commits."
+          description: "You can lose commits if the master's zone fails. Run pgkeeper check for the fix."
 
       - alert: PgkeeperPeerUnreachable
         expr: |
@@ -172,7 +172,7 @@ groups:
           severity: warning
           code: node-lost
         annotations:
-          summary: 'A node of cluster {{ $labels.cluster_name }} does not reach {{ $labels.peer }}.'
+          summary: 'A node of cluster {{ $labels.cluster_name }} cannot reach {{ $labels.peer }}.'
           description: 'Run pgkeeper check. It tests every connection between the nodes.'
 
       - alert: PgkeeperVotesLost
@@ -188,8 +188,8 @@ groups:
           severity: warning
           code: node-lost
         annotations:
-          summary: 'Master {{ $labels.node_name }} of cluster {{ $labels.cluster_name }} lacks a vote.'
-          description: 'Run pgkeeper status, and bring the missing node or witness back. One more loss may leave no majority.'
+          summary: 'Master {{ $labels.node_name }} of cluster {{ $labels.cluster_name }} is missing the vote of a node or witness.'
+          description: 'Run pgkeeper status, and bring the missing node or witness back. If another server fails, the cluster may lose its majority and stop accepting writes.'
 
       - alert: PgkeeperStandbyNotStreaming
         expr: |
@@ -203,7 +203,7 @@ groups:
           code: not-streaming
         annotations:
           summary: 'Standby {{ $labels.node_name }} of cluster {{ $labels.cluster_name }} receives no WAL.'
-          description: "Read that server's log. Look for removed WAL, a refused password or a network fault."
+          description: "Run pgkeeper status, or read the PostgreSQL log of that standby. Common causes are WAL that the master has removed, a wrong password and a network fault."
 
       - alert: PgkeeperReplicationLag
         expr: |
@@ -216,7 +216,7 @@ groups:
           code: far-behind
         annotations:
           summary: 'Standby {{ $labels.node_name }} of cluster {{ $labels.cluster_name }} is more than 256 MB behind.'
-          description: 'Look for long queries, paused replay or a slow disk on that standby. Its promotion would have to replay this WAL first.'
+          description: 'Look for long queries, paused replay or a slow disk on that standby. A failover to it would take longer, because it must replay this WAL first.'
 
       - alert: PgkeeperRetainedWal
         expr: |
@@ -228,7 +228,7 @@ groups:
           code: wal-room-short
         annotations:
           summary: 'Slot {{ $labels.slot }} retains more than 5 GB of WAL in cluster {{ $labels.cluster_name }}.'
-          description: 'Bring the node of that slot back, or remove it with pgkeeper del-node. Set max_slot_wal_keep_size to protect the disk.'
+          description: 'Bring back the node that uses this slot, or remove it with pgkeeper del-node. Set max_slot_wal_keep_size to protect the disk.'
 
       - alert: PgkeeperEventLoopDelay
         expr: |
@@ -240,7 +240,7 @@ groups:
           code: overloaded
         annotations:
           summary: 'The worker of {{ $labels.node_name }} in cluster {{ $labels.cluster_name }} stalled for more than 0.5 s.'
-          description: "Look for swapping or a lack of CPU on that host. A master's worker that stalls for lease_ttl loses its lease."
+          description: "Look for swapping or a lack of CPU on that host. If the master's worker stalls for longer than lease_ttl, a failover can follow."
 
       - alert: PgkeeperPausedForLong
         expr: max by (cluster_name) (pgkeeper_paused) == 1
@@ -271,7 +271,7 @@ groups:
           code: archive-failing
         annotations:
           summary: '{{ $labels.node_name }} of cluster {{ $labels.cluster_name }} cannot archive its WAL.'
-          description: 'A restore would lack the newest commits, and WAL fills the disk. The log of that server has the reason.'
+          description: 'A restore would lack the newest commits, and WAL fills the disk. Look for the error in pgkeeper status or in the PostgreSQL log.'
 
       - alert: PgkeeperArchiveBehind
         expr: pgkeeper_archive_delay_seconds > 240 unless pgkeeper_archive_failing == 1
@@ -294,7 +294,7 @@ groups:
           code: backup-overdue
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has no recent backup.'
-          description: 'Run pgkeeper status. For a backup job of your own or of the chart, read its log, and check that it writes pg_keeper.backup_status_file.'
+          description: 'Run pgkeeper status. If your own job or the Helm chart takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
 
       - alert: PgkeeperArchiveGap
         expr: increase(pgkeeper_decisions_total{code="archive-gap"}[1h]) > 0
@@ -329,7 +329,7 @@ groups:
           code: login-fails
         annotations:
           summary: 'A node of cluster {{ $labels.cluster_name }} cannot open a new connection to a server.'
-          description: 'Open sessions still work, but a failover may fail. pgkeeper status shows the error.'
+          description: 'Existing connections still work, but a failover may fail. Run pgkeeper status to see the error.'
 
       - alert: PgkeeperExpiresSoon
         expr: |
@@ -339,7 +339,7 @@ groups:
           code: expires-soon
         annotations:
           summary: 'In cluster {{ $labels.cluster_name }}, the {{ $labels.kind }} of {{ $labels.subject }} expires within 30 days.'
-          description: 'Renew it, and reload the server. pgkeeper check shows the date.'
+          description: 'New connections fail once it has expired. Renew it, and reload PostgreSQL. pgkeeper check shows the date.'
 
       # The findings for which an alert above is pending or firing. If you remove that alert, the rules below take over.
       - record: pgkeeper:covered_finding
@@ -379,8 +379,8 @@ groups:
           severity: critical
           code: failover
         annotations:
-          summary: 'Cluster {{ $labels.cluster_name }} would not survive the loss of its master.'
-          description: 'Run pgkeeper explain. It names what would block the failover.'
+          summary: 'Cluster {{ $labels.cluster_name }} could not fail over if its master failed now.'
+          description: 'Run pgkeeper explain to see what would block the failover.'
 
       - alert: PgkeeperProblem
         expr: |
@@ -389,7 +389,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has the problem {{ $labels.code }} ({{ $labels.topic }}) {{ $labels.subject }}'
-          description: 'Read the view pgkeeper.findings, which has the fix, or run pgkeeper help {{ $labels.code }}.'
+          description: 'For the details and the fix, query the view pgkeeper.findings. For general advice, run pgkeeper help {{ $labels.code }}.'
 
       # Two nodes without a witness are a choice, and no fault.
       - alert: PgkeeperWarning
@@ -399,7 +399,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has the warning {{ $labels.code }} ({{ $labels.topic }}) {{ $labels.subject }}'
-          description: 'Read the view pgkeeper.findings, which has the fix, or run pgkeeper help {{ $labels.code }}.'
+          description: 'For the details and the fix, query the view pgkeeper.findings. For general advice, run pgkeeper help {{ $labels.code }}.'
 
       - alert: PgkeeperNoDiagnosis
         expr: |
@@ -410,7 +410,7 @@ groups:
           severity: warning
           code: unverified
         annotations:
-          summary: 'No worker of cluster {{ $labels.cluster_name }} has a current diagnosis, so new faults go unnoticed.'
+          summary: 'No worker of cluster {{ $labels.cluster_name }} has checked the cluster recently, so new faults go unnoticed.'
           description: 'Run pgkeeper status. The servers may be down, or the workers may lack CPU time.'
 
       - alert: PgkeeperFailedOver

@@ -184,7 +184,7 @@ cluster.step('a crash pages with its outcome, and with its end', async () => {
   await assertWritesFrom(await cluster.untilWrites(master));
   await untilAlert(/^server-crashed: /);
   await untilAlert(new RegExp(`^failed-over: n\\d has taken over from ${master.name} `));
-  await untilAlert(/whole again/);
+  await untilAlert(/healthy again/);
   assert.match(await follow('events'), /master-ready/);
 });
 
@@ -216,7 +216,7 @@ cluster.step("the master's host is lost, and replaced", async () => {
     await createEmpty(n3);
     assert.doesNotMatch(await type('join', passwordIn(await type('password show'))), /^warning/m);
     await cluster.admitThisMachine(n3);
-    await untilAlert(/whole again/);
+    await untilAlert(/healthy again/);
   });
   await untilEveryPoolWrites();
 });

@@ -34,7 +34,7 @@ export async function runTestPage(options: TestPageOptions): Promise<ExitCode> {
       3000,
     );
     if (rows.length === 0)
-      throw refused('this role may not send a test page', [
+      throw refused('this role may not send a test alert', [
         "Connect as a superuser or as the workers' role.",
       ]);
     const servers = [
@@ -73,7 +73,7 @@ async function errorOn(
   const nodes = new Nodes(new Map([[name, name === cluster.asked ? session.conninfo : voter.conninfo]]));
   try {
     const answer = await nodes.probe(name, 'test-page', inquiryMark + newToken(), withinMs);
-    if (answer === null) return 'its worker did not answer; one before 0.8.0 sends no test page';
+    if (answer === null) return 'its worker did not answer; one before 0.8.0 sends no test alert';
     return answer.verdict === 'ready' ? null : answer.detail;
   } catch (error) {
     return maskedMessageOf(error);

@@ -26,7 +26,7 @@ export const reasons = {
   'server-overloaded': 'the local PostgreSQL server is overloaded: {sign}; it stays master',
   'overload-ended': 'the local PostgreSQL server is no longer overloaded',
   'renewal-late':
-    'the lease was renewed {lateMs} ms late, and it ends after a delay of {slackMs} ms; T = {comfortableMs} ms would have been comfortable',
+    'the lease was renewed {lateMs} ms late, and it ends after a delay of {slackMs} ms; a failover timeout of {comfortableMs} ms would have left enough margin',
   'server-unusable':
     'for {forMs} ms now, the local PostgreSQL server {fault}; killing it, so that a standby takes over',
   'unusable-master-kept': 'for {forMs} ms now, the local PostgreSQL server {fault}; it stays master: {why}',
@@ -34,7 +34,7 @@ export const reasons = {
   'disk-full': 'the disk of {path} is full ({free} free)',
   'slot-given-up':
     'gave up the slot {slot}, which held {held} of WAL, because only {free} are left for WAL; {effect}',
-  'wal-room-short': 'only {free} are left for WAL, and the worker can free none: {why}',
+  'wal-room-short': 'only {free} are left for WAL, and the worker cannot free any space: {why}',
   'server-retired':
     'the local PostgreSQL server is fenced and can restart only as a standby; released the votes',
   'server-retire-failed':
@@ -54,14 +54,14 @@ export const reasons = {
   'master-seen-by-peer': '{peer} still reaches master {master}; no failover',
   'master-back': '{master} answers again',
   'master-without-lease':
-    'master {master} has had no lease for {forMs} ms, and commits what its standbys confirm; {outlook}',
+    'master {master} has had no lease for {forMs} ms, and accepts only commits that its standbys confirm; {outlook}',
   'master-lease-back': 'master {master} holds its lease again',
   'election-started':
     'starting an election: no node reports contact with master {master} (asked for {askedMs} ms)',
   'election-first': 'this node is the best candidate: {ranking}',
   'election-waits': 'waiting up to {waitMs} ms to let {first} stand for election first: {ranking}',
   'election-aborted': 'election aborted: {why}',
-  'no-majority': 'no majority: {reachable} of {voters} voters reachable, {needed} needed',
+  'no-majority': 'no majority: {reachable} of {voters} voters reachable, {needed} needed to elect a master',
   'votes-held': 'got a majority: {held} of {voters} votes, {needed} needed, after {tookMs} ms',
   'votes-refused':
     'got only {held} of the {needed} votes needed after {tookMs} ms; released them, retrying in {pauseMs} ms',
@@ -113,7 +113,7 @@ export const reasons = {
     'postponing the rejoin: without this node only {staying} of {voters} voters would remain, {needed} needed',
   'rejoin-started': 'rejoining as standby of {master}: {why} ({mode})',
   'not-streaming':
-    'this standby has not streamed from {master} for {forMs} ms; pgkeeper status shows the error if this worker finds one, and the server log has it',
+    'this standby has not streamed from {master} for {forMs} ms; look for the error in pgkeeper status and in the PostgreSQL log',
   rejoined: 'this server rejoined as a standby after {tookMs} ms: {detail}',
   'wal-set-aside':
     'only this server had the WAL from {from} to {to} ({commits} commits); it is saved in {folder}',
@@ -125,7 +125,7 @@ export const reasons = {
   'backup-failed': 'the backup failed, and will be retried: {detail}',
   'backup-overdue': 'backup overdue: {detail}',
   'backup-lost':
-    'the repository has lost the files of the backup {label}, on which the newest backup rests; a full backup is requested. Find out what deletes files there',
+    'the repository has lost the files of the backup {label}, on which the newest backup depends; a full backup is requested. Find out what deletes files there',
   'backup-damaged': 'the backup tool has found {detail}',
   'restore-test-failed': 'the restore test failed {detail}',
   'restore-test-overdue': 'restore test overdue: {detail}',
@@ -185,7 +185,7 @@ export const reasons = {
     'former master {voter} (epoch {epoch}) still accepts writes; blocked its commits and terminated its sessions',
   'next-master': 'next master is {next}',
   'two-nodes':
-    'two nodes without a witness: no majority is possible, so a network partition can give two masters and lose data',
+    'two nodes without a witness: no majority is possible, so a network split can result in two masters and lost data',
   'foreign-server':
     'another server answers in the place of {voter} (system identifier {identifier}, pg_keeper.node_name {name}); ignoring its state and its vote',
   'witness-changed':
@@ -218,7 +218,7 @@ export const reasons = {
   'pools-resume-failed': 'could not resume PgBouncer: {detail}; retrying',
   'pools-paused-too-long': 'PgBouncer has been paused for {forMs} ms and no new master is known; resuming it',
   'handover-received': '{master} is handing over to this node; starting the election now',
-  'cluster-paused': 'the cluster is paused: no node is promoted or fenced automatically',
+  'cluster-paused': 'the cluster is paused: there is no automatic failover',
   'cluster-resumed': 'the cluster is no longer paused',
   'pause-overruled': 'an operator overruled the pause on this node because the master is gone',
   'lease-lapsed-paused':
@@ -227,10 +227,10 @@ export const reasons = {
   'crash-recovery':
     'a process of the local PostgreSQL server crashed, so the server ended all sessions and went through crash recovery',
   'failed-over': '{master} has taken over from {former} after {took}, because {why}',
-  'cluster-whole': 'the cluster is whole again: {master} is master, and {next} could take over',
+  'cluster-whole': 'the cluster is healthy again: {master} is master, and {next} could take over',
   'finding-lasts': '{severity}: {message}; {fix}',
-  'finding-ended': 'this has ended: {message}',
-  'test-page': 'this is a test page from {node}; nothing is wrong',
+  'finding-ended': 'resolved: {message}',
+  'test-page': 'this is a test alert from {node}; nothing is wrong',
 } as const;
 
 export type ReasonCode = keyof typeof reasons;

@@ -124,7 +124,7 @@ describe('the comparison of the archive with the WAL', {
     await cluster.set(`backup_command=while [ -e ${hold} ]; do sleep 0.1; done; ${command}`);
     renameSync(`${archive}.away`, archive);
     await commitSegment();
-    await cluster.untilFindings(new RegExp(`archive may lack ${dropped}.*until the next backup`));
+    await cluster.untilFindings(new RegExp(`archive may lack ${dropped}.*until a new backup`));
     await cluster.until('a backup runs', "select from pgkeeper.backups where state = 'running'");
     writeFileSync(configFile, config);
     await n1.killWorker();

@@ -72,7 +72,7 @@ describe('the archive after the loss of a host', { concurrency: false, skip: why
       }
       await cluster.loseMaster();
       assert.match((await event('archive-gap')).details.segments, new RegExp(segment));
-      await cluster.untilFindings(new RegExp(`archive may lack .*${segment}.*until the next backup`));
+      await cluster.untilFindings(new RegExp(`archive may lack .*${segment}.*until a new backup`));
       await cluster.until(
         'a backup runs',
         "select from pgkeeper.backups where state = 'running' and type = 'incr'",

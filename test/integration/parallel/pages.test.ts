@@ -123,7 +123,7 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
     });
     client.on('error', () => undefined);
     process.kill((await client.query('select pg_backend_pid() as pid')).rows[0].pid, 'SIGKILL');
-    const pages = await cluster.untilPage('the end', ({ text }) => text.includes('whole again'));
+    const pages = await cluster.untilPage('the end', ({ text }) => text.includes('healthy again'));
     assert.match(
       pages.find(({ node, event }) => node === host.name && event === 'crash-recovery')?.text ?? '',
       /crash recovery/,
@@ -150,7 +150,7 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
       await cluster.proxy.startPool();
       await old.boot();
       old.startWorker();
-      pages.push(...(await cluster.untilPage('the end', ({ text }) => text.includes('whole again'))));
+      pages.push(...(await cluster.untilPage('the end', ({ text }) => text.includes('healthy again'))));
       await cluster.untilHealthy();
       const ofPool = () =>
         pages.filter(({ findings }) => findings.includes('pool-fails')).map(({ event }) => event);

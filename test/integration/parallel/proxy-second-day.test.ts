@@ -49,7 +49,7 @@ describe('the second day of a proxy', {
   const failCheck = async () => {
     const { code, text } = await cluster.attempt(master, 'check');
     assert.equal(code, 1, text);
-    assert.match(text, /no pool takes (new )?clients/);
+    assert.match(text, /no pool accepts (new )?clients/);
     return text;
   };
   const repeat = (...more: readonly string[]) => succeed('proxy-config', '--out', proxy.folder, ...more);

@@ -166,7 +166,7 @@ describe('the findings about pools in containers', {
     await untilPage(new RegExp(`finding-lasts pool-fails .*PgBouncer ${host}:${first}: .*ECONNREFUSED`));
     const { text } = await run('check');
     assert.match(text, new RegExp(`PgBouncer ${host}:${first}: `));
-    assert.doesNotMatch(text, /no pool takes clients/);
+    assert.doesNotMatch(text, /no pool accepts clients/);
     signalPgBouncer(second, 'SIGSTOP');
     try {
       await untilListed(0);
@@ -178,7 +178,7 @@ describe('the findings about pools in containers', {
       );
       const checked = await run('check');
       assert.equal(checked.code, 1, checked.text);
-      assert.match(checked.text, /no pool takes clients/);
+      assert.match(checked.text, /no pool accepts clients/);
     } finally {
       signalPgBouncer(second, 'SIGCONT');
     }

@@ -201,7 +201,7 @@ describe('two nodes, quorum = strict', { concurrency: false }, () => {
     );
     const check = await pgkeeper(['check', ...on]);
     assert.equal(check.code, 1);
-    assert.match(check.out, /with one lost there is no majority, so\s+nobody takes writes/);
+    assert.match(check.out, /if either node fails,\s+there\s+is\s+no\s+majority\s+and\s+writes\s+stop/);
   });
 
   step(

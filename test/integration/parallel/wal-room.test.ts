@@ -73,7 +73,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     n3.worker.freeze();
     n3.server.freeze();
     await disks.writeDisks(3, n1, [n1, n2]);
-    await untilPrinted(n1, ['status'], /n1 has given up the WAL for n3/, /n2 has given up the WAL for n3/);
+    await untilPrinted(n1, ['status'], /n1 no longer keeps WAL for n3/, /n2 no longer keeps WAL for n3/);
     for (const node of [n1, n2]) assert.deepEqual(givenUpBy(node, since), ['pgkeeper_node_n3']);
     assert.deepEqual(await holdingSlots(n1), ['pgkeeper_node_n2']);
     n3.server.thaw();
@@ -107,7 +107,11 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     await n3.server.start();
     n3.worker.start();
     await n3.worker.untilDecision('wal-room-short', since, 60_000);
-    await untilPrinted(n1, ['status'], /n3 has [\d.]+ \w+ left for WAL, and its worker can free none/);
+    await untilPrinted(
+      n1,
+      ['status'],
+      /n3 has [\d.]+ \w+ left for WAL, and its worker cannot free any space/,
+    );
     assert.deepEqual(givenUpBy(n3, since), []);
     rmSync(ballast);
     await disks.three.untilAllVote(n1.name);
@@ -122,7 +126,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
       n1,
       ['check'],
       /the slot "barman" is unused, and holds 2\d\d\.\d MB of WAL/,
-      /can free none: the slot "barman" holds the WAL/,
+      /cannot free any space: the slot "barman" holds the WAL/,
       /given up its copy of the slot "barman"/,
     );
     assert.equal(code, 0);

@@ -61,10 +61,10 @@ test('check names the T that a stall would have needed, until its command has ru
   for (const server of standbys) server.freeze();
   await delay(2100);
   for (const server of standbys) server.thaw();
-  const advice = /would have been comfortable.*? pgkeeper set (\S+)/;
+  const advice = /would have left enough margin.*? pgkeeper set (\S+)/;
   const [, change = ''] = await until('check warns', async () => advice.exec(await run('n1', 'check')));
   await cluster.run(master, 'set', change);
-  assert.doesNotMatch(await cluster.run(master, 'check'), /comfortable/);
+  assert.doesNotMatch(await cluster.run(master, 'check'), /enough margin/);
 });
 
 test('neither /proc nor a ping shows progress of a stopped postmaster', async () => {

@@ -157,7 +157,7 @@ test('with two voters a crash is detected only by the timeout', () => {
     /only by the timeout, because fast_failover is off;/,
   );
   assert.deepEqual(forecast.blocked_by, []);
-  assert.match(forecast.warnings.join(), /a split network can give two masters/);
+  assert.match(forecast.warnings.join(), /a network split can result in two masters/);
   assert.deepEqual(explained(clusterOf()).warnings, []);
 });
 

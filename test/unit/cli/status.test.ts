@@ -148,7 +148,7 @@ test('two nodes without a witness are warned about; a witness ends the warning a
   const ofStrict = { poll: { keeperSettings: { quorum: 'strict' } } };
   assert.match(
     statusOf(clusterOf({ n1: ofStrict, n2: ofStrict }, { voters: pair, nodes: pair })).warnings.join(),
-    /quorum = strict: with one lost there is no majority, so nobody takes writes/,
+    /quorum = strict: if either node fails, there is no majority and writes stop/,
   );
   const identity = { token: 't', systemIdentifier: '8', timeline: 1, address: '10.0.0.9:5432' };
   const witness = { ...voterOf('w', 3, 'witness'), identity };

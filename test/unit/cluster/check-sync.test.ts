@@ -22,7 +22,10 @@ test('one missing standby of two is a warning that names it', () => {
 
 test('an unknown name leaves too few standbys, and no node is reported as down', () => {
   const of = { syncWish: 'ANY 2 (n2, n33)', syncWished: 2, syncMembers: ['n2'] };
-  assert.match(found(of), /^warning: .* asks for 2 -> it names 1 other registered node: correct the names/);
+  assert.match(
+    found(of),
+    /^warning: .* asks for 2 -> the setting lists only 1 other registered node: correct the names/,
+  );
 });
 
 test('an empty synchronous set is a problem', () => {

@@ -45,7 +45,7 @@ test('every view says what happens next to a master without its lease', () => {
   assertEverywhere(clusterOf({ n1: unattended, n2: never, n3: never }), /killed in 52 s.*blocked/);
   const status = statusOf(clusterOf({ n1: unattended }));
   assert.deepEqual(status.without_lease, { for_ms: 5000, grace_left_ms: 51_200 });
-  assert.doesNotMatch(status.warnings.join(), /neither monitored/);
+  assert.doesNotMatch(status.warnings.join(), /is not monitored/);
 });
 
 test("the restart of the master's worker is no alarm", () => {

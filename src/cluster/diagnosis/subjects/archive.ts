@@ -15,7 +15,7 @@ const foreignTimeline = condition('archive-foreign-timeline', 'warning', 'archiv
 
 export const stallAdvice: Advice = {
   text: 'has archived nothing for over a minute, so its WAL piles up',
-  fix: 'see its server log: archive_command may hang, or its program may be missing',
+  fix: 'read its PostgreSQL log: archive_command may hang, or its program may be missing',
 };
 
 const correctFix = 'repair the archive, or correct archive_command with pgkeeper set';
@@ -33,7 +33,7 @@ function withCause(advice: Advice, cause: ArchiveCause | null | undefined): Advi
 function failureAdvice(file: string, cause: ArchiveCause | null | undefined): Advice {
   const text = `cannot archive ${file}, so its WAL piles up`;
   if (!cause || 'error' in cause)
-    return withCause({ text, fix: `its server log has the reason; ${correctFix}` }, cause);
+    return withCause({ text, fix: `look for the error in its PostgreSQL log; then ${correctFix}` }, cause);
   // A promotion does not ask the archive for a free number, because the archive may hang.
   return {
     text: `${text}: another server has archived this timeline, as a restore by hand does`,
@@ -60,7 +60,7 @@ function foreignFinding({ timeline, repo, folder, isMarked }: ForeignTimeline): 
 
 function discardFinding(name: string): Finding {
   const text =
-    'has an archive_command that does nothing, so its WAL is thrown away, and no backup restores the later commits';
+    'has an archive_command that does nothing, so its WAL is thrown away, and commits made after the last backup cannot be restored';
   return nodeFinding(
     discarded,
     name,

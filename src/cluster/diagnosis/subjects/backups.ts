@@ -14,7 +14,7 @@ import { about, condition, type Finding, findingOf } from '../finding.js';
 const overdue = condition('backup-overdue', 'warning', 'backup', 'none');
 const failed = condition('backup-failed', 'warning', 'backup', 'none');
 
-const seeRuns = 'see SELECT * FROM pgkeeper.backups ORDER BY 1';
+const seeRuns = 'to see each attempt and its error, run SELECT * FROM pgkeeper.backups ORDER BY 1';
 const seeJob = 'read the log of your backup job, and check that it writes pg_keeper.backup_status_file';
 
 const seeTests = 'see SELECT * FROM pgkeeper.restore_tests ORDER BY 1';
@@ -22,20 +22,20 @@ const seeTests = 'see SELECT * FROM pgkeeper.restore_tests ORDER BY 1';
 /** The sentence and the fix of each alert. */
 const alertTexts: Readonly<Record<RestoreAlert['code'], (text: string) => readonly [string, string]>> = {
   'archive-gap': (segments) => [
-    `the WAL archive may lack ${segments}, so no later commit can be restored until the next backup has ended`,
-    'pg_keeper.backup_command and the chart take that backup at once; otherwise take one',
+    `the WAL archive may lack ${segments}, so later commits cannot be restored until a new backup has finished`,
+    'take a new backup; with pg_keeper.backup_command or the Helm chart, that happens automatically',
   ],
   'backup-damaged': (text) => [
     `the backup tool has found ${text}`,
-    'switch over to a sound standby, rebuild the old master, and run pgkeeper backup now --full (docs/restore-tests.md)',
+    'switch over to an undamaged standby, rebuild the old master, and run pgkeeper backup now --full (docs/restore-tests.md)',
   ],
   'restore-test-failed': (text) => [
     `the restore test failed ${text}`,
-    'pgkeeper backup list has the whole error. Correct it, or for a damaged file run pgkeeper backup now --full. Then run pgkeeper restore test on that node',
+    'pgkeeper backup list shows the full error. Correct it, or for a damaged file run pgkeeper backup now --full. Then run pgkeeper restore test on that node',
   ],
   'restore-test-overdue': (text) => [
     `restore test overdue: ${text}`,
-    `a test needs a standby, and every node running; ${seeTests}`,
+    `a test runs only if there is a standby and every node is up; ${seeTests}`,
   ],
 };
 
@@ -104,6 +104,6 @@ function notSetUp(): Finding {
     null,
     'backup',
     'WAL is archived, but no backup is scheduled or watched',
-    'with pgkeeper set, give pg_keeper.backup_command, or pg_keeper.backup_status_file for a backup job of your own (docs/backup-schedule.md)',
+    'use pgkeeper set to set pg_keeper.backup_command, or pg_keeper.backup_status_file if you run your own backup job (docs/backup-schedule.md)',
   );
 }

@@ -52,7 +52,8 @@ function groupText({ role, address, state, count }: SessionGroup): string {
 }
 
 function endAdvice(name: string, { role, address, state }: SessionGroup): string {
-  if (!state?.startsWith('idle')) return `see in pg_stat_activity on ${name} what those sessions wait for`;
+  if (!state?.startsWith('idle'))
+    return `look in pg_stat_activity on ${name} to see what those sessions are waiting for`;
   const from = address === null ? 'IS NULL' : `= ${pg.escapeLiteral(address)}`;
   const where = `usename = ${pg.escapeLiteral(oneLine(role))} AND client_addr ${from} AND state = ${pg.escapeLiteral(state)}`;
   return `make that client close its sessions, or end them as a superuser on ${name}: SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE ${where}`;

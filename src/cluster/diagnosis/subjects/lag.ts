@@ -26,10 +26,12 @@ export function lagFindings(cluster: ClusterPoll): readonly Finding[] {
       bytes: one.delay_ms ? one.receive_lag_bytes : one.lag_bytes,
     })),
   ];
-  const fix = 'if the lag keeps growing, check its network, its disk and its long queries';
+  const fix = 'if the lag keeps growing, check its network and disk, and look for long queries on it';
   return lags
     .filter(({ bytes }) => bytes !== null && bytes >= farBehindBytes)
-    .map(({ name, bytes }) => nodeFinding(farBehind, name, `is ${formatBytes(bytes)} behind`, fix));
+    .map(({ name, bytes }) =>
+      nodeFinding(farBehind, name, `is ${formatBytes(bytes)} behind the master`, fix),
+    );
 }
 
 /** The bytes between the master's flushed LSN and the node's replayed LSN, read at almost the same time. */

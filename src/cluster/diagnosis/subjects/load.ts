@@ -23,12 +23,7 @@ export function overloadFindings(cluster: ClusterPoll): readonly Finding[] {
   const text =
     'is overloaded: its logins or its worker are slow, but its open sessions answer, so it stays master';
   return [
-    nodeFinding(
-      overloaded,
-      master,
-      text,
-      'reduce its load, or end the session whose lock the logins wait for',
-    ),
+    nodeFinding(overloaded, master, text, 'reduce its load, or end the session whose lock blocks new logins'),
   ];
 }
 
@@ -49,8 +44,8 @@ export function lateRenewalFindings(cluster: ClusterPoll, late: LateRenewal | nu
       'warning',
       node,
       'lease slack',
-      `renewed its lease ${lateMs} ms late at ${at.toISOString().slice(0, 19)}Z, and the lease ends after a delay of ${slackMs} ms; T = ${formatDuration(comfortableMs)} would have been comfortable`,
-      `find what stalled the hosts or the network then, or raise T:\npgkeeper set pg_keeper.keepalive_count=${count}${lease}`,
+      `renewed its lease ${lateMs} ms late at ${at.toISOString().slice(0, 19)}Z, and the lease ends after a delay of ${slackMs} ms; a failover timeout of ${formatDuration(comfortableMs)} would have left enough margin`,
+      `find what stalled the hosts or the network then, or raise the failover timeout:\npgkeeper set pg_keeper.keepalive_count=${count}${lease}`,
     ),
   ];
 }

@@ -29,8 +29,8 @@ const users: Readonly<Record<DiskUser, readonly [name: string, advice: string]>>
   log: ['server logs', 'delete old logs, and log less'],
   repository: ['backups and archived WAL', 'keep fewer backups'],
   copies: [
-    "pgkeeper's set-aside copies",
-    'delete the folders *.old-* beside the data directory if nobody needs them, and see pgkeeper restore for an open copy',
+    'copies of the data that pgkeeper has kept',
+    'delete the folders *.old-* beside the data directory if you no longer need them, and remove any restored copy with pgkeeper restore close',
   ],
   rest: [
     'other files in the data directory',
@@ -61,7 +61,8 @@ export function usersOfDisk(cluster: ClusterPoll, node: string, place: DiskPlace
 
 function factOf({ places: [place = 'data'], path, kind, free, percent, hours }: LowDisk): string {
   const disk = `the disk of ${placeNames[place] ?? 'the server'} (${oneLine(path)})`;
-  if (kind === 'inodes') return `has only ${free} inodes left on ${disk}, so it can soon create no file`;
+  if (kind === 'inodes')
+    return `has only ${free} inodes left on ${disk}, so it will soon be unable to create files`;
   const left = `${formatBytes(free)} left on ${disk}, which is ${percent} % full`;
   return kind === 'growth'
     ? `has ${left} and would be full within ${hours} h at its present growth`

@@ -33,7 +33,7 @@ export function lapseOf(cluster: ClusterPoll): PermitState | null {
 }
 
 export function lapseText(outlook: Outlook, successor: string | null): string {
-  return `is master without its lease, and commits what its standbys confirm; ${outlookText(outlook, successor !== null)}`;
+  return `is master without its lease, and accepts only commits that its standbys confirm; ${outlookText(outlook, successor !== null)}`;
 }
 
 export function masterLeaseFindings(
@@ -46,7 +46,7 @@ export function masterLeaseFindings(
     lapse.isStarved === true
       ? 'reduce the load, or give it more CPU time'
       : hasWorker(cluster)
-        ? 'see the log of its worker, which hangs or reaches no majority of the voters'
+        ? 'read the log of its worker: the worker hangs, or cannot reach a majority of the voters'
         : `on its host: ${howTo('start-worker')}`;
   return [nodeFinding(withoutLease, master, lapseText(lapse, next), fix)];
 }

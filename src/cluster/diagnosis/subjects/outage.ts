@@ -16,7 +16,7 @@ export function outageFindings(cluster: ClusterPoll, reach: readonly Reach[]): r
       noMaster,
       null,
       `no master is in sight: ${master} ${fact}`,
-      'pgkeeper explain shows what a failover waits for',
+      'run pgkeeper explain to see why no standby has taken over',
     ),
   ];
   if (poll?.kind !== 'silent') return poll?.observation.inRecovery ? finding('is a standby now') : [];

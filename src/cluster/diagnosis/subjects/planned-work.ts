@@ -15,7 +15,7 @@ const requestOpen = condition('request-open', 'warning', 'request', 'none', ['st
 
 const pauses: Readonly<Record<'on' | 'ending', Advice>> = {
   on: {
-    text: 'the cluster is paused: no node is promoted or fenced automatically',
+    text: 'the cluster is paused: there is no automatic failover',
     fix: 'when the work is done: pgkeeper resume',
   },
   ending: {
@@ -40,7 +40,7 @@ export function plannedFindings(cluster: ClusterPoll): readonly Finding[] {
   const pause = pauseOf(registry);
   if (pause !== null) found.push(findingOf(paused, null, pauses[pause].text, pauses[pause].fix));
   for (const { name } of registry.nodes.filter(({ maintenance }) => maintenance === true)) {
-    const text = 'is in maintenance: it will not be promoted, and its worker leaves its server alone';
+    const text = 'is in maintenance: it will not be promoted, and its worker will not restart PostgreSQL';
     found.push(
       nodeFinding(inMaintenance, name, text, `when the work is done: pgkeeper maintenance ${name} off`),
     );

@@ -65,8 +65,8 @@ export function noPoolFindings(
     (fault.kind !== 'console' || (fault.isOwn && reported.some(({ address }) => address === fault.address)));
   // Each node may name another PgBouncer of the user's, so such a list does not show all pools.
   if (!faults.some((fault) => fault?.isOwn) || !faults.every(takesNoClients)) return [];
-  const text = 'no pool takes clients, so applications that use the pools cannot connect';
-  const fix = 'repair at least one pool, as the warning about that pool says';
+  const text = 'no pool accepts clients, so applications that use the pools cannot connect';
+  const fix = 'repair at least one pool; the warning about each pool has its fix';
   return [problemOf('none', null, 'pgbouncer', text, fix)];
 }
 

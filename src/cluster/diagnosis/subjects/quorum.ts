@@ -26,11 +26,11 @@ function modeFindings(cluster: ClusterPoll): readonly Finding[] {
     return [findingOf(twoStrictNodes, null, `${mixed}, but the other node may not`, `${sameMode}; ${third}`)];
   if (votesOfMaster(cluster).needed === 2) {
     const text =
-      'two nodes without a witness and quorum = strict: with one lost there is no majority, so nobody takes writes';
+      'two nodes without a witness and quorum = strict: if either node fails, there is no majority and writes stop';
     return [findingOf(twoStrictNodes, null, text, third)];
   }
   const text =
-    'two nodes without a witness: no majority is possible, so a split network can give two masters and lose data';
+    'two nodes without a witness: no majority is possible, so a network split can result in two masters and lost data';
   return [
     findingOf(
       twoNodes,
@@ -62,7 +62,7 @@ function sizeFindings(cluster: ClusterPoll): readonly Finding[] {
     return report(
       'warning',
       `${voters} voters tolerate the loss of only ${voters - needed}, the same as ${voters - 1} voters`,
-      'an odd number is better: add a witness, or remove one',
+      'an odd number of voters is better: add a witness, or remove one',
     );
   return [];
 }

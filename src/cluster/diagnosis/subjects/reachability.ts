@@ -83,7 +83,7 @@ function silentFinding(
   const names = (list: readonly Reach[]): string => list.map(({ from }) => from).join(', ');
   if (asked.length > 0 && failed.length === 0) {
     const text = `cannot be reached from here (${failureText(failure)}), but ${names(asked)} can`;
-    return nodeFinding(unreachableFromHere, name, text, 'run pgkeeper check on its own host too');
+    return nodeFinding(unreachableFromHere, name, text, `also run pgkeeper check on the host of ${name}`);
   }
   const nor = failed.length === 0 ? '' : `, nor from ${names(failed)}`;
   return nodeFinding(
@@ -104,7 +104,7 @@ function grantFix(cluster: ClusterPoll, { kind, conninfo }: Voter, { message }: 
 
 /** Null unless the node's worker shows why its server is down. */
 function fixFor(cluster: ClusterPoll, name: string): string | null {
-  if (hostConditionsOf(cluster, name).includes('stopped')) return 'start its unit';
+  if (hostConditionsOf(cluster, name).includes('stopped')) return 'start its systemd unit';
   if (isOverloaded(cluster, name)) return 'it runs, but is overloaded';
   if (workerStateOf(cluster, name)?.name !== 'rejoining') return null;
   return 'do not start it: its worker rewinds or copies it from the master, and starts it afterwards';
@@ -126,13 +126,14 @@ function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure
   // The message may be a translation that is not recognised.
   if (failure.kind === 'starting-up') return startingFix(cluster);
   return speaksProtocol(failure.kind)
-    ? 'that server runs, but gave no session; if that lasts, see its log'
+    ? 'that server runs, but did not accept the connection; if this continues, read its PostgreSQL log'
     : `start that server, or if it has moved, ${newAddressAdvice(cluster, kind)}`;
 }
 
 function startingFix(cluster: ClusterPoll): string {
   const overflow = masterHealthOf(cluster)?.overflow ?? null;
-  if (overflow === null) return 'that server starts or shuts down; if that lasts, see its log';
+  if (overflow === null)
+    return 'that server is starting or shutting down; if this continues, read its PostgreSQL log';
   const { text, fix } = overflowAdvice(overflow);
   return `do not restart it, because ${text}; ${fix}`;
 }

@@ -98,10 +98,10 @@ export function streamingFailure(name: string, { streamingError: error, observat
   if (followsNobody(observation))
     return {
       text: ': the workers have stopped its stream',
-      fix: `they start it again when that is safe, so leave its primary_conninfo alone; if it lasts, see the workers' logs, and where they have wal-differs, rescue the commits on ${name} before you restart or clone it`,
+      fix: `they restart the stream when that is safe, so leave its primary_conninfo alone. If the stream stays stopped, read the workers' logs. If they show wal-differs, rescue the commits on ${name} before you restart or clone it`,
     };
   return error
-    ? { text: `: ${error}`, fix: `correct that, and ${name} streams again by itself` }
+    ? { text: `: ${error}`, fix: `correct that error, and ${name} reconnects automatically` }
     : { text: '', fix: `its worker reports no error: see the PostgreSQL log of ${name}` };
 }
 
@@ -114,7 +114,7 @@ function contactFinding(registry: Registry, name: string, poll: Answered): Findi
     ageMs === null
       ? `${name} has had no contact with ${master} since it started`
       : `${name}'s last contact with ${master}: ${ageText(ageMs)} ago`,
-    'pgkeeper explain shows what a failover waits for',
+    'run pgkeeper explain to see why no standby has taken over',
   );
 }
 

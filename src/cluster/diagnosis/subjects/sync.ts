@@ -37,7 +37,7 @@ function syncSetFindings(cluster: ClusterPoll, isWeakened: boolean): readonly Fi
       findingOf(
         degraded,
         null,
-        'synchronous replication is degraded: a master lost now cannot be replaced without losing commits',
+        'synchronous replication is degraded: if the master fails now, no standby can take over without losing commits',
         'bring back a standby that is listed in synchronous_standby_names',
       ),
     ];
@@ -107,7 +107,7 @@ function tooFewSync(registry: Registry): Advice | null {
     text,
     fix:
       named.length < wished
-        ? `it names ${counted(named.length, 'other registered node')}: correct the names, or ask for fewer`
-        : `restore replication to ${missing.join(', ') || 'every standby that it names'}`,
+        ? `the setting lists only ${counted(named.length, 'other registered node')}: correct the names, or ask for fewer standbys`
+        : `restore replication to ${missing.join(', ') || 'every standby that it lists'}`,
   };
 }

@@ -17,7 +17,7 @@ export function walSpaceFindings(cluster: ClusterPoll): readonly Finding[] {
     const slots = walSpace.givenUp.flatMap((slot) => givenUpFinding(name, slot, servers) ?? []);
     if (walSpace.obstacle === null) return slots;
     const { why, advice } = obstacleText(walSpace.obstacle);
-    const text = `has ${formatBytes(walSpace.freeBytes)} left for WAL, and its worker can free none: ${why}${usersOfDisk(cluster, name, 'wal')}`;
+    const text = `has ${formatBytes(walSpace.freeBytes)} left for WAL, and its worker cannot free any space: ${why}${usersOfDisk(cluster, name, 'wal')}`;
     return [nodeFinding(short, name, text, advice), ...slots];
   });
 }
@@ -35,7 +35,7 @@ function givenUpFinding(node: string, slot: string, servers: readonly string[]):
   return nodeFinding(
     givenUp,
     node,
-    `has given up the WAL for ${absent}, because its disk was short of space`,
-    `bring ${absent} back; its worker makes a fresh copy if it needs one`,
+    `no longer keeps WAL for ${absent}, because its disk was short of space`,
+    `bring ${absent} back; if it lacks WAL, its worker copies the data again`,
   );
 }

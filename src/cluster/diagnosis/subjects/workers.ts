@@ -23,7 +23,7 @@ export function workerFindings(cluster: ClusterPoll): readonly Finding[] {
         noVote,
         name,
         'is registered but has no vote yet',
-        `the master's worker adds it when it ${kind === 'node' ? 'streams' : 'answers'}`,
+        `it gets its vote automatically as soon as it ${kind === 'node' ? 'streams from the master' : 'answers'}`,
       ),
     ),
     ...nodes
@@ -39,8 +39,8 @@ function stateFinding(cluster: ClusterPoll, name: string, { observation }: Answe
   if (state === null) {
     const isSpared = name === cluster.registry.master && validPermit(cluster) !== null;
     const ofMaster = isSpared
-      ? 'nobody renews its lease or changes its synchronous set'
-      : 'this master is neither monitored nor fenced';
+      ? 'its lease is not renewed, and a failed synchronous standby is not replaced'
+      : 'this master is not monitored, and would not be stopped after a failover';
     const effect = observation.inRecovery ? 'it cannot be promoted' : ofMaster;
     return nodeFinding(
       noWorker,

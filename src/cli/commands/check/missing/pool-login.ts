@@ -19,7 +19,7 @@ const causeSql = `select case
 export async function poolLoginFindings(client: pg.Client): Promise<readonly Finding[]> {
   const [row] = await queryRows<{ cause: string | null }>(client, causeSql);
   if (!row?.cause) return [];
-  const text = `no pool takes new clients, because the pools cannot look up passwords: ${row.cause}`;
+  const text = `no pool accepts new clients, because the pools cannot look up passwords: ${row.cause}`;
   const fix = 'on a host with a pool, as root: pgkeeper proxy-config --pooler --install';
   return [problemOf('none', null, 'pool login', text, fix)];
 }
