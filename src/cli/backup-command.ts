@@ -1,8 +1,9 @@
 /** Declares `pgkeeper backup`: its arguments and options. See program.ts. */
-import { Argument, type Command } from 'commander';
+import type { Command } from 'commander';
 import { type Finish, wrongUsage } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
 import { addRepositoryOptions, repositoryOptionNames } from './repository-flags.js';
+import { addSteps } from './steps.js';
 
 const onlyForSetup = [...repositoryOptionNames, 'reuseRepository', 'restart', 'dryRun'];
 const notForSetup = ['full', 'wait', 'host', 'port', 'username', 'dbname', 'password'];
@@ -10,23 +11,32 @@ const notForSetup = ['full', 'wait', 'host', 'port', 'username', 'dbname', 'pass
 export function addBackup(program: Command, finish: Finish): void {
   const command = program
     .command('backup')
-    .summary('Set up backups, take one now, or list what can be restored')
-    .description(
-      '"setup" turns on archiving and backups with pgBackRest. Run it as root on each host. ' +
-        '"now" lets the master take a backup, and waits for it. Run it on any node. "list" shows the backups, the ' +
-        "times that can be restored, and the last restore test. Run it on a node's host.",
-    )
-    .addArgument(new Argument('<step>', 'what to do').choices(['setup', 'now', 'list']));
+    .summary('Set up backups, take one now, or list what can be restored');
+  addSteps(command, {
+    setup: {
+      description:
+        'Turn on WAL archiving and scheduled backups with pgBackRest. Run it as root on each host.',
+      without: notForSetup,
+    },
+    now: { description: 'Let the master take a backup now, and wait until it is done. Run it on any node.' },
+    list: {
+      description:
+        "Show the backups, the times that you can restore, and the result of the last restore test. Run it on a node's host.",
+    },
+  });
   addConnectionOptions(command, () => command.args[0] === 'setup');
   addRepositoryOptions(command, 'setup: ')
-    .option('--restart', 'setup: restart the servers, if archiving needs that, without asking')
-    .option('--reuse-repository', 'setup: go on in the repository of a cluster that is gone for good')
-    .option('--dry-run', 'setup: only check, and show the plan')
+    .option('--restart', 'setup: if archiving needs a restart of the servers, restart them without asking')
+    .option(
+      '--reuse-repository',
+      'setup: use the repository of an earlier cluster; only if that cluster is gone for good',
+    )
+    .option('--dry-run', 'setup: run the checks, show the plan, and change nothing')
     .option('--full', 'now: take a full backup (default: an incremental one)')
-    .option('--no-wait', 'now: only request the backup')
+    .option('--no-wait', 'now: request the backup, but do not wait for it')
     .option(
       '--timeout <duration>',
-      'how long to wait for the backup to start, or for a step of setup',
+      'setup, now: how long to wait for each step of the setup, or for the backup to start',
       '2min',
     )
     .option('-D, --data-directory <dir>', "setup, list: the node's data directory (default: detected)")

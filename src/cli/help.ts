@@ -2,6 +2,8 @@
 import { Argument, type Command, Help, type Option } from 'commander';
 import { print } from '../terminal/output.js';
 import { programVersion } from '../terminal/version.js';
+import { exampleText } from '../text/command-examples.js';
+import { givenStep } from './steps.js';
 
 const examples = `\
   pgkeeper status -h db1 -U pgkeeper -d postgres
@@ -15,8 +17,13 @@ Examples:
 ${examples}
 
 Connect as with psql: -h, -p, -U, -d, the PG* variables and ~/.pgpass.
-Run "pgkeeper COMMAND --help" for the options of a command.
-Run "pgkeeper help NAME" to look up a reason code of the log, or a setting.`;
+Run "pgkeeper COMMAND --help" for the options of a command, with examples.
+Run "pgkeeper help NAME" to look up a code from the log, a setting or a term.`;
+
+function examplesSection(command: Command): string {
+  const text = exampleText(`${command.name()} ${givenStep(command) ?? ''}`.trim());
+  return text === '' ? '' : `\nExamples:\n${text.replace(/^(?=.)/gm, '  ')}`;
+}
 
 /** A command's own options come before those that it shares with other commands. */
 function ownOptionsFirst<T extends Command | Option>(
@@ -42,7 +49,9 @@ export function configureHelp(program: Command): void {
       subcommandTerm: (command) => command.name(),
       groupItems: ownOptionsFirst,
     })
-    .addHelpText('after', overviewFooter)
+    .addHelpText('afterAll', ({ command }) =>
+      command === program ? overviewFooter : examplesSection(command),
+    )
     .showSuggestionAfterError()
     .showHelpAfterError('Try "pgkeeper --help" or "pgkeeper COMMAND --help".');
 }
@@ -51,16 +60,16 @@ export function configureHelp(program: Command): void {
 export function addHelp(program: Command): void {
   program
     .command('help')
-    .summary('Explain a command, a reason code or a setting')
+    .summary('Explain a command, a code, a setting or a term')
     .description(
-      'Explain a command, a reason code of the log, the events or the history, or a setting. A setting may ' +
-        'be spelt as in postgresql.conf, as a flag or as an environment variable. No server is needed.',
+      'Explain a command, a setting, a term of the glossary, or a code from the log, an event or an alert. You can ' +
+        'write a setting as in postgresql.conf, as a flag or as an environment variable. No server is needed.',
     )
-    .argument('[topic]', 'such as switchover, server-frozen or lease_ttl')
+    .argument('[topic...]', 'such as switchover, server-frozen, lease_ttl or commit gate')
     // The flag of a setting is a topic too.
     .allowUnknownOption()
-    .action((word: string | undefined) =>
-      word === undefined ? program.outputHelp() : showTopic(program, word),
+    .action((words: readonly string[]) =>
+      words.length === 0 ? program.outputHelp() : showTopic(program, words),
     );
 }
 
@@ -71,9 +80,18 @@ async function loadTopics(): Promise<Topics> {
   return runBundle('help-topics.js').exports as Topics;
 }
 
-async function showTopic(program: Command, word: string): Promise<void> {
+/** The command that the words name, alone or with one of its steps. */
+function commandOf(program: Command, [name, ...rest]: readonly string[]): Command | undefined {
+  const command = program.commands.find((one) => one.name() === name);
+  if (command === undefined || rest.length === 0) return command;
+  command.args = rest;
+  return rest.length === 1 && givenStep(command) !== undefined ? command : undefined;
+}
+
+async function showTopic(program: Command, words: readonly string[]): Promise<void> {
   const { namesakeNote, nearestNames, topicHelp } = await loadTopics();
-  const command = program.commands.find((one) => one.name() === word);
+  const word = words.join(' ');
+  const command = commandOf(program, words);
   if (command !== undefined) {
     command.outputHelp();
     const note = namesakeNote(word);
@@ -88,7 +106,7 @@ async function showTopic(program: Command, word: string): Promise<void> {
     word,
     commands.map((one) => one.name()),
   );
-  const lines = ['No reason code and no setting of pgkeeper has that name either.'];
+  const lines = ['No code, setting or term of pgkeeper has that name either.'];
   if (near.length > 0) lines.push(['The nearest names are:', ...near].join('\n  '));
   refuseCommand(program, word, lines.join('\n'));
 }

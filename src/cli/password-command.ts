@@ -1,26 +1,38 @@
 /** Declares `pgkeeper password`: its arguments and options. See program.ts. */
-import { Argument, type Command, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
+import { addSteps } from './steps.js';
 
 export function addPassword(program: Command, finish: Finish): void {
-  program
-    .command('password')
-    .summary("Show, change or restore the workers' password")
-    .description(
-      '"show" prints the password of the workers, which join asks for. ' +
-        'To change it, run "prepare" on every host, and then "apply" on the master. Failover ' +
-        'works throughout. On the master, "restore" gives the role the password of this host\'s file again.',
-    )
-    .addArgument(new Argument('<step>', 'what to do').choices(['show', 'prepare', 'apply', 'restore']))
+  const command = program.command('password').summary("Show, change or restore the workers' password");
+  addSteps(command, {
+    show: { description: 'Print the password with which the workers log in. "pgkeeper join" asks for it.' },
+    prepare: {
+      description:
+        'Store a new password on this host, beside the current one. To change the password, run this on every host, and then "pgkeeper password apply" on the master. Failover keeps working throughout.',
+    },
+    apply: {
+      description:
+        "Give the workers' role the new password. Run it on the master, after " +
+        '"pgkeeper password prepare" on every host.',
+    },
+    restore: {
+      description:
+        "Set the password of the workers' role back to the one that is stored on this host. Use it on the master if the password was changed with ALTER ROLE.",
+    },
+  })
     .addOption(
       new Option(
         '-D, --data-directory <dir>',
         "data directory, or Debian's /etc/postgresql/VERSION/NAME (default: the host's only node)",
       ).env('PGDATA'),
     )
-    .option('--password-file <file>', 'with prepare: file with the new password (default: ask)')
-    .option('-U, --username <user>', 'with apply and restore: a superuser (default: the owner of the data)')
-    .option('--timeout <duration>', 'with apply: how long to wait for the workers in each step', '15s')
+    .option('--password-file <file>', 'prepare: file with the new password (default: ask)')
+    .option(
+      '-U, --username <user>',
+      'apply, restore: the superuser to connect as (default: the owner of the data)',
+    )
+    .option('--timeout <duration>', 'apply: how long to wait for the workers in each step', '15s')
     .option('--json', 'print JSON')
     .action(async (step, options) => {
       const { runPassword } = await import('./commands/password/password.js');

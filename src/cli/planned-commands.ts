@@ -11,8 +11,8 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .description('Make a standby the master, without data loss. Run it on any node.')
     .argument('[target]', 'the standby to promote (default: the best one)');
   addConnectionOptions(switchover)
-    .option('--candidate <node>', 'another way to name the target')
-    .option('--force', 'go on although a running proxy does not reach the target')
+    .option('--candidate <node>', 'the standby to promote, instead of the argument')
+    .option('--force', 'switch over even if a running HAProxy cannot reach the target')
     .option('--dry-run', 'print every check and change nothing')
     .option('--timeout <duration>', 'how long to wait', '10min')
     .option('--json', 'print JSON')
@@ -30,12 +30,16 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     )
     .argument('[node]', 'the node to restart (default: all)');
   addConnectionOptions(restart)
-    .option('--pending', 'restart only nodes on which a setting or a new program waits for a restart')
+    .option(
+      '--pending',
+      'restart only the nodes that need it, for a changed setting or an updated PostgreSQL',
+    )
     .option('--in-place', 'restart the master without a switchover, to keep its slots and unlogged tables')
     .addOption(
-      new Option('--switchover', 'do not ask on a terminal if the switchover loses data').conflicts(
-        'inPlace',
-      ),
+      new Option(
+        '--switchover',
+        'do not ask for confirmation if the switchover would lose data, such as unlogged tables',
+      ).conflicts('inPlace'),
     )
     .option('--dry-run', 'run the checks, print the order and change nothing')
     .option('--timeout <duration>', 'how long each node may take', '10min')
@@ -54,7 +58,11 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       'Suspend automatic failover in the whole cluster until "pgkeeper resume". Run it on any node.',
     );
   addConnectionOptions(pause)
-    .option('--timeout <duration>', 'how long to wait for a majority to store the pause', '10s')
+    .option(
+      '--timeout <duration>',
+      'how long to wait until a majority of the nodes knows of the pause',
+      '10s',
+    )
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runPause } = await import('./commands/pause.js');
@@ -64,7 +72,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .command('resume')
     .summary('Resume automatic failover')
     .description(
-      'End a pause. Run it on any node. If the master is gone, run it on the standby that should take over.',
+      'Turn automatic failover on again after "pgkeeper pause". Run it on any node. If the master is down, run it on the standby that should take over.',
     );
   addConnectionOptions(resume)
     .option(
@@ -97,11 +105,14 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .command('priority')
     .summary('Set which node is preferred as the next master')
     .description(
-      'Set the failover priority of a node, for the whole cluster. Among nodes with the same data, ' +
-        'the highest is promoted. Run it on any node.',
+      'Set the failover priority of a node, for the whole cluster. Among standbys with the same data, ' +
+        'the one with the highest priority is promoted. Run it on any node.',
     )
     .argument('<node>', 'name of the node')
-    .argument('<number|default>', '0 = never promote; default = use its priority setting');
+    .argument(
+      '<number|default>',
+      '0 = never promote; default = use the setting pg_keeper.priority of that node',
+    );
   addConnectionOptions(priority)
     .option('--json', 'print JSON')
     .action(async (node: string, wanted: string, options) => {
@@ -112,7 +123,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .command('zone')
     .summary('Put a node or witness into a zone, such as a data centre')
     .description(
-      'Put a server into a zone: a group of servers that can be lost together. With auto_sync, commits ' +
+      'Put a server into a zone: a group of servers that can fail together, such as a data centre. With pg_keeper.auto_sync on, commits ' +
         'then wait for a standby in another zone. Run it on any node.',
     )
     .argument('<node>', 'name of the node, witness or replica')
@@ -127,11 +138,11 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .command('replication-host')
     .summary('Give a node a separate address for replication')
     .description(
-      'Set the address at which standbys stream, rewind and copy from a node. Polls and votes keep ' +
-        'using its conninfo. Run it on any node.',
+      'Set the address at which standbys stream, rewind and copy from a node. The workers keep ' +
+        'using the registered address for everything else. Run it on any node.',
     )
     .argument('<node>', 'name of the node')
-    .argument('<address|default>', 'IP address or host name; default = the host of its conninfo');
+    .argument('<address|default>', 'IP address or host name; default = the registered address of the node');
   addConnectionOptions(replicationHost)
     .option('--json', 'print JSON')
     .action(async (node: string, wanted: string, options) => {
@@ -180,7 +191,7 @@ function addSetAddress(program: Command, finish: Finish): void {
     .command('set-address')
     .summary('Give servers new addresses, also without a master')
     .description(
-      'Give nodes, witnesses and replicas the addresses to which they have moved. It needs no master ' +
+      'Tell the cluster the new addresses of nodes, witnesses and read replicas that have moved. This needs no master ' +
         'and copies no data. Run it with the same arguments on the host of each node and replica.',
     )
     .argument('[name=address...]', 'a server and its new HOST or HOST:PORT');
@@ -202,7 +213,7 @@ function addUpgrade(program: Command, finish: Finish): void {
     .summary('Upgrade all nodes to a new major version of PostgreSQL')
     .description(
       'Upgrade the whole cluster to a new major version of PostgreSQL, with pg_upgrade. The workers do ' +
-        'the work on each host, and go on if this command ends. Run it on any node.',
+        'the work on each host, and continue even if this command is interrupted. Run it on any node.',
     );
   addConnectionOptions(upgrade)
     .option('--new-bin <dir>', 'directory of the new programs; the same on every host')
@@ -214,7 +225,10 @@ function addUpgrade(program: Command, finish: Finish): void {
         'archive_command of the new version, for a new archive',
       ).conflicts('keepArchive'),
     )
-    .option('--keep-archive <command>', 'keep archive_command; this prepares the archive on the master')
+    .option(
+      '--keep-archive <command>',
+      'keep archive_command, and run this shell command on the master to prepare the archive for the new version',
+    )
     .addOption(new Option('--abort', 'go back to the old version').conflicts(['check', 'dryRun']))
     .option('--master-is-down', 'with --abort: confirm that the master is lost, and stays down')
     .option('-D, --data-directory <dir>', 'data directory of the local server (default: detected)')

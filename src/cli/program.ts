@@ -111,7 +111,7 @@ function addWorker(program: Command, finish: Finish): void {
     .command('worker')
     .summary('Run the daemon that watches one server and fails over')
     .description(
-      'Run the daemon for one server. It watches the master, takes part in elections and fails over. ' +
+      'Run the worker, the daemon beside one PostgreSQL server. It watches the master, and promotes its own server if it wins the election after a failure. ' +
         'SIGHUP reloads its settings, and SIGTERM stops it.',
     );
   addSettingsOptions(addConnectionOptions(command))
@@ -148,9 +148,9 @@ function addCheckForWorker(program: Command, finish: Finish): void {
 function addTestPage(program: Command, finish: Finish): void {
   const command = program
     .command('test-page')
-    .summary('Send a test page from every node')
+    .summary('Send a test alert from every node')
     .description(
-      'Let the worker of every node and replica call its event_command once, with the event test-page. ' +
+      'Test your alerting: the worker of every node and read replica runs pg_keeper.event_command once, with the event test-page. ' +
         'The exit code is 1 unless every call succeeds.',
     );
   addConnectionOptions(command)
@@ -197,8 +197,8 @@ function addRole(program: Command, finish: Finish): void {
     .command('role')
     .summary('Print the role of one node, for scripts')
     .description(
-      'Print the role of the connected node: master, standby, fenced or unknown. A node is master only ' +
-        'while it holds the lease and acknowledges commits.',
+      'Print the role of the connected node: master, standby, fenced or unknown. A node counts as master only ' +
+        'while it holds the lease (the votes of a majority) and acknowledges commits.',
     );
   addConnectionOptions(command)
     .addOption(
@@ -209,7 +209,7 @@ function addRole(program: Command, finish: Finish): void {
     )
     .option(
       '--by-permit <directory>',
-      'do not connect: the server of this data directory is master while it has a permit and its standbys confirm its WAL',
+      'read this data directory instead of connecting; the server counts as master while it has a permit and its standbys confirm its WAL',
     )
     .option('--timeout <duration>', 'how long the answer may take', '5s')
     .option('--json', 'print JSON')
@@ -242,7 +242,7 @@ function addNodes(program: Command, finish: Finish): void {
     .command('add-node')
     .summary('Register a node')
     .description(
-      'Register a node. Register the master first, on the master. For each standby, run it on any node.',
+      'Register a server that you set up by hand as a node; init and join do this for you. Register the master first, on the master. You can then register each standby from any node.',
     )
     .argument('<name>', 'name of the node: the application_name in its primary_conninfo')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
@@ -254,10 +254,12 @@ function addNodes(program: Command, finish: Finish): void {
   });
   const remove = program
     .command('del-node')
-    .summary('Remove a node from the registry')
-    .description("Remove a node from the registry. Run it on any node. The node's server keeps running.")
+    .summary('Remove a node from the cluster')
+    .description(
+      "Remove a node from the cluster. The node's PostgreSQL server keeps running. Run it on any node.",
+    )
     .argument('[name]', 'name of the node')
-    .option('--seqno <number>', 'select the node by its seqno instead');
+    .option('--seqno <number>', 'select the node by its seqno in pgkeeper.node_info instead');
   addWaitOptions(remove).action(async (name: string | undefined, options) => {
     const { runDelNode } = await import('./commands/nodes/nodes.js');
     finish(await runDelNode(name, options));
@@ -269,10 +271,9 @@ function addWitnesses(program: Command, finish: Finish): void {
     .command('add-witness')
     .summary('Register a witness: a server that only votes')
     .description(
-      'Register a witness: a PostgreSQL server outside the cluster that votes and has none of its ' +
-        'data. Run it on any node.',
+      "Register a witness: a separate PostgreSQL server that votes in elections, but holds none of the cluster's data. Run it on any node.",
     )
-    .argument('<name>', 'name of the witness; no node may have the same')
+    .argument('<name>', 'name of the witness; it must differ from the names of the nodes')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it')
     .option('--zone <name>', 'its zone, such as a data centre')
     .option('--password-file <file>', 'file with the password for that connection string');
@@ -282,8 +283,8 @@ function addWitnesses(program: Command, finish: Finish): void {
   });
   const remove = program
     .command('del-witness')
-    .summary('Remove a witness from the registry')
-    .description('Remove a witness from the registry. Run it on any node.')
+    .summary('Remove a witness from the cluster')
+    .description('Remove a witness from the cluster. Run it on any node.')
     .argument('<name>', 'name of the witness');
   addWaitOptions(remove).action(async (name: string, options) => {
     const { runDelWitness } = await import('./commands/nodes/nodes.js');
@@ -335,8 +336,8 @@ function addExplain(program: Command, finish: Finish): void {
     .command('explain')
     .summary('Show what would happen if the master failed now')
     .description(
-      'Show which node would be promoted now and why, why not the others, what blocks a promotion, ' +
-        'and how long it would take.',
+      'Show which standby would be promoted if the master failed now, and how long that would take. ' +
+        'If a failover is blocked, show what blocks it.',
     );
   addConnectionOptions(command)
     .option('--json', 'print JSON')
@@ -350,7 +351,9 @@ function addHistory(program: Command, finish: Finish): void {
   const command = program
     .command('history')
     .summary('Show each change of master')
-    .description('Show each change of master: when, from, to, why, and how long there was no master.');
+    .description(
+      'Show each failover and switchover: its time, the old and the new master, the cause, and how long there was no master.',
+    );
   addConnectionOptions(command)
     .option('-n, --limit <number>', 'show this many of the newest changes', '50')
     .option('-v, --verbose', 'also show the steps of each change')
@@ -365,11 +368,16 @@ function addEvents(program: Command, finish: Finish): void {
   const command = program
     .command('events')
     .summary('Show what happened, when and why')
-    .description('Show what happened, when, to which node, and why.');
+    .description(
+      'Show the events of all nodes, such as lost connections, elections and warnings. "pgkeeper help CODE" explains the code of an event.',
+    );
   addConnectionOptions(command)
     .option('-n, --limit <number>', 'show this many of the newest events', '50')
     .option('--node <name>', 'show only the events of this node')
-    .option('--since <time>', 'show only events since a time (UTC), or of the last 30min, 1h, 7d, ...')
+    .option(
+      '--since <time>',
+      'show only events since this time (UTC), or within this duration, such as 30min, 1h or 7d',
+    )
     .option('-f, --follow', 'keep printing new events, until interrupted')
     .option('--json', 'print JSON; with --follow, one object per line')
     .action(async (options) => {
@@ -393,11 +401,10 @@ function addUri(program: Command, finish: Finish): void {
       'database in the URI (default: the one that this command connects to)',
     )
     .addOption(
-      new Option('--pools', 'list the pools instead of the nodes, with timeouts for a lost host').conflicts([
-        'reads',
-        'replicas',
-        'targetSessionAttrs',
-      ]),
+      new Option(
+        '--pools',
+        'list the PgBouncer pools instead of the nodes, and add timeouts that detect a lost host',
+      ).conflicts(['reads', 'replicas', 'targetSessionAttrs']),
     )
     .addOption(
       new Option('--reads', 'prefer a standby; short for --target-session-attrs prefer-standby').conflicts(
@@ -405,9 +412,10 @@ function addUri(program: Command, finish: Finish): void {
       ),
     )
     .addOption(
-      new Option('--replicas', 'like --reads, and list the replicas without a delay first').conflicts(
-        'targetSessionAttrs',
-      ),
+      new Option(
+        '--replicas',
+        'like --reads, but list the read replicas first, except delayed ones',
+      ).conflicts('targetSessionAttrs'),
     )
     .addOption(
       new Option('--target-session-attrs <kind>', 'the kind of server to connect to')

@@ -11,12 +11,12 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .summary('Set up HAProxy and PgBouncer for clients')
     .description(
       'Write a haproxy.cfg for this cluster, and with --pooler the files of a PgBouncer in front of it. ' +
-        'With --install, run them as services on this host. Otherwise print how to start them, and what the cluster still needs. ' +
-        'The directory remembers the options.',
+        'With --install, run them as services on this host. Without it, print how to start them, and which changes the cluster still needs. ' +
+        'Your options are saved in the directory, so you need not repeat them.',
     );
   addConnectionOptions(command)
     .addOption(
-      new Option('--install', 'install the files, run the services, do --apply, and test them').conflicts([
+      new Option('--install', 'install the files, start and test the services; includes --apply').conflicts([
         'removePool',
         'renewPools',
       ]),
@@ -26,44 +26,58 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .option('--out <directory>', 'the directory for the files (with --install: /etc/pgkeeper-proxy)')
     .option(
       '--bind <address>',
-      "the address of the ports, or * for all; --install takes the node's",
+      "address to listen on, or * for all; --install uses the node's address",
       '127.0.0.1',
     )
-    .option('--write-port <port>', 'leads to the master', '5000')
-    .option('--read-port <port>', 'leads to the standbys', '5001')
-    .option('--check-interval <duration>', 'at least two round trips from the proxy to a node', '100ms')
-    .option('--tcp-timeout <duration>', 'ends the sessions on a silent host (default: 15s, or T)')
-    .option('--max-lag <size>', 'a standby further behind gets no new reads; or off')
-    .addOption(
-      new Option('--balance <method>', 'of the read port; a cancel needs source').choices([
-        'leastconn',
-        'source',
-      ]),
+    .option('--write-port <port>', 'port that leads to the master', '5000')
+    .option('--read-port <port>', 'port that leads to the standbys', '5001')
+    .option(
+      '--check-interval <duration>',
+      'time between health checks; allow at least two round trips from the proxy to a node',
+      '100ms',
     )
-    .option('--replicas', 'the read port also leads to replicas without a delay')
-    .option('--no-replicas', 'leave them out again')
-    .option('--dns', 'HAProxy follows all host names in DNS (default: as they resolve here)')
-    .option('--no-dns', 'it looks them up only at its start')
+    .option(
+      '--tcp-timeout <duration>',
+      'end the sessions on a host that has not answered for this long (default: 15s, or the failover timeout)',
+    )
+    .option('--max-lag <size>', 'send no new reads to a standby that lags by more than this; off = no limit')
+    .addOption(
+      new Option(
+        '--balance <method>',
+        'how the read port chooses a standby; cancelling a query works only with source',
+      ).choices(['leastconn', 'source']),
+    )
+    .option('--replicas', 'also send reads to the read replicas, except delayed ones')
+    .option('--no-replicas', 'send no reads to the read replicas')
+    .option(
+      '--dns',
+      'let HAProxy follow DNS changes of all host names (default: depends on how they resolve here)',
+    )
+    .option('--no-dns', 'let HAProxy look up host names only when it starts')
     .option('--haproxy <SECTION:LINE>', 'a line for haproxy.cfg; may be repeated', collectOption)
     .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collectOption)
-    .option('--unset <name>', 'forget a setting of --set, or a line of --haproxy', collectOption)
+    .option(
+      '--unset <name>',
+      'remove a setting that --set has added, or a line that --haproxy has added',
+      collectOption,
+    )
     .option('--pooler', 'add a PgBouncer, whose clients get no error in a switchover')
-    .option('--no-pooler', 'stop writing its files')
-    .option('--pool-port <port>', 'the port of that PgBouncer', '6432')
+    .option('--no-pooler', 'stop writing the files of PgBouncer')
+    .option('--pool-port <port>', 'the port of PgBouncer', '6432')
     .option('--tls-cert <file>', "the pool's certificate, if the servers have TLS (default: self-signed)")
     .option('--tls-key <file>', 'the key of that certificate')
     .option('--apply', 'make the changes that the cluster needs, and register the pool once it runs')
     .addOption(
-      new Option('--remove-pool <host:port>', 'stop pausing that pool, and write nothing').conflicts([
-        'out',
-        'pooler',
-      ]),
+      new Option(
+        '--remove-pool <host:port>',
+        'unregister this pool, so that switchovers no longer pause it; writes no files',
+      ).conflicts(['out', 'pooler']),
     )
     .addOption(
-      new Option('--renew-pools', "replace all pools' sessions, as after a migration").conflicts([
-        'out',
-        'removePool',
-      ]),
+      new Option(
+        '--renew-pools',
+        'make all pools open new server connections, for example after a schema migration',
+      ).conflicts(['out', 'removePool']),
     )
     .option('--timeout <duration>', 'how long to wait for the workers in each step', '30s')
     .option('--json', 'print JSON')

@@ -9,9 +9,9 @@ const upstreamHelp = 'the node or replica to stream from (default: the master)';
 export function addReplicas(program: Command, finish: Finish): void {
   const add = program
     .command('add-replica')
-    .summary('Register a replica: a standby that never votes')
+    .summary('Register a read replica: a standby that never votes')
     .description(
-      'Register a streaming standby as a replica. A replica never votes and is never promoted. Run it on any node.',
+      'Register a streaming standby as a read replica. A read replica never votes and is never promoted. Run it on any node.',
     )
     .argument('<name>', 'name of the replica: the application_name in its primary_conninfo')
     .argument('<conninfo>', 'libpq connection string that every node uses to reach it');
@@ -24,9 +24,9 @@ export function addReplicas(program: Command, finish: Finish): void {
     });
   const remove = program
     .command('del-replica')
-    .summary('Remove a replica from the registry')
+    .summary('Remove a read replica from the cluster')
     .description(
-      "Remove a replica from the registry. Run it on any node. The replica's server keeps running.",
+      "Remove a read replica from the cluster. Run it on any node. The replica's server keeps running.",
     )
     .argument('<name>', 'name of the replica');
   addConnectionOptions(remove)
@@ -86,7 +86,7 @@ export function addTakeOver(program: Command, finish: Finish): void {
     );
   addConnectionOptions(command)
     .option('--accept-data-loss', 'take over even if another replica has more WAL')
-    .option('--drill', 'make a separate cluster for practice; the first site may run, and is never fenced')
+    .option('--drill', 'practise: turn the replica into a separate cluster, and leave the first site alone')
     .option('--dry-run', 'run the checks, show what could be lost and change nothing')
     .option('--yes', 'do not ask for confirmation')
     .option('--timeout <duration>', 'how long to wait for the promotion and the worker', '60s')

@@ -15,19 +15,22 @@ export function addRepositoryOptions(command: Command, prefix = ''): Command {
   return command
     .option(
       '--repository <place>',
-      `${prefix}a directory that all hosts have mounted, or s3://BUCKET/PATH (default: that of pgBackRest's file)`,
+      `${prefix}where backups are kept: a directory that all hosts have mounted, or s3://BUCKET/PATH (default: as in pgBackRest's configuration)`,
     )
     .option('--s3-endpoint <url>', `${prefix}the S3 server, as https://HOST or https://HOST:PORT`)
     .option('--s3-region <name>', `${prefix}the region of the bucket`)
     .addOption(
       new Option(
         '--s3-uri-style <style>',
-        `${prefix}where a request names the bucket (default: host for Amazon, otherwise path)`,
+        `${prefix}whether the bucket is part of the host name or of the path (default: host for Amazon, otherwise path)`,
       ).choices(['host', 'path']),
     )
-    .option('--s3-ca-file <file>', `${prefix}the certificate of a private CA, or a self-signed one`)
+    .option(
+      '--s3-ca-file <file>',
+      `${prefix}the certificate of the S3 server's private CA, or its self-signed certificate`,
+    )
     .option(
       '--secrets-file <file>',
-      `${prefix}a file with the lines repo1-s3-key=, repo1-s3-key-secret= and repo1-cipher-pass= (default: ask)`,
+      `${prefix}for S3, a file with the lines repo1-s3-key=, repo1-s3-key-secret= and repo1-cipher-pass= (default: ask)`,
     );
 }

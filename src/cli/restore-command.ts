@@ -1,39 +1,47 @@
 /** Declares `pgkeeper restore`: its arguments and options. See program.ts. */
-import { Argument, type Command, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
 import { collectOption } from './standby-commands.js';
+import { addSteps } from './steps.js';
 import { addTargetOptions } from './target-flags.js';
 
 export function addRestore(program: Command, finish: Finish): void {
   const command = program
     .command('restore')
-    .summary('Open a read-only copy of a past moment, or test a restore')
-    .description(
-      '"open" restores a backup beside a node, and starts it as a read-only copy of a past moment. "close" ' +
-        'removes the copy. "test" restores the newest backup, verifies it and removes it. The cluster keeps running. ' +
-        "Run it on the node's host.",
-    )
-    .addArgument(new Argument('<step>', 'what to do').choices(['open', 'close', 'test']))
-    .addOption(
-      new Option(
-        '-D, --data-directory <dir>',
-        "the node's data directory, or Debian's /etc/postgresql/VERSION/NAME (default: the host's only node)",
-      ).env('PGDATA'),
-    );
-  addTargetOptions(command)
+    .summary('Open a read-only copy of a past moment, or test a restore');
+  addSteps(command, {
+    open: {
+      description:
+        "Restore a backup into a separate directory, and start it as a read-only copy of your data at a past moment. The cluster keeps running. Run it on a node's host.",
+    },
+    close: { description: 'Stop and remove the copy that "pgkeeper restore open" has made on this host.' },
+    test: {
+      description:
+        "Restore the newest backup into a separate directory, verify it, and remove it again. The cluster keeps running. Run it on a node's host.",
+    },
+  }).addOption(
+    new Option(
+      '-D, --data-directory <dir>',
+      "the node's data directory, or Debian's /etc/postgresql/VERSION/NAME (default: the host's only node)",
+    ).env('PGDATA'),
+  );
+  addTargetOptions(command, 'open: ')
     .option(
       '--from-backup <command>',
-      'shell command that restores a backup into %d (default: pgBackRest, as in archive_command)',
+      'open, test: shell command that restores a backup into %d (default: pgBackRest, as in archive_command)',
     )
-    .option('--copy-directory <dir>', "put the copy below this directory (default: on the node's disk)")
+    .option(
+      '--copy-directory <dir>',
+      "open, test: put the copy below this directory (default: on the node's disk)",
+    )
     .option(
       '--set <NAME=VALUE>',
-      'setting for the copy, such as restore_command; may be repeated',
+      'open, test: a setting for the copy, such as restore_command; may be repeated',
       collectOption,
     )
-    .option('-U, --username <user>', 'superuser in the backup (default: the oldest one)')
-    .option('--accept-data-loss', 'keep a copy that has missed WAL of a damaged archive')
-    .option('--timeout <duration>', "how long to wait for the master's WAL to be archived", '30s')
+    .option('-U, --username <user>', 'open, test: superuser in the backup (default: the oldest one)')
+    .option('--accept-data-loss', 'open: keep the copy even if the archive is damaged and WAL is missing')
+    .option('--timeout <duration>', "open, test: how long to wait for the master's WAL to be archived", '30s')
     .option('--json', 'print JSON')
     .action(async (step, options) => {
       const { runRestore } = await import('../setup/restore-copy/command.js');

@@ -6,10 +6,10 @@ import { collectOption } from './standby-commands.js';
 export function addRun(program: Command, finish: Finish): void {
   program
     .command('run')
-    .summary("Run a node's whole life in the foreground, as in a container")
+    .summary('Run PostgreSQL and its worker, as in a container')
     .description(
-      'Create or join the cluster, start the server, and keep its worker running. On SIGTERM, hand over ' +
-        'and stop. Every node gets the same command. Each option is also an environment variable, such as ' +
+      'Create or join the cluster, start the server, and keep its worker running. On SIGTERM, a master switches over ' +
+        'before it stops. Every node gets the same command. Each option is also an environment variable, such as ' +
         'PGKEEPER_PEERS for --peers.',
     )
     .option('-D, --data-directory <dir>', 'data directory (default: PGDATA)')
@@ -21,21 +21,27 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--password-file <file>', 'file with the password of the role pgkeeper')
     .option('--passfile <file>', 'where every node keeps that password for libpq')
     .option('--no-create', 'never create a cluster')
-    .option('--from-backup <command>', 'create the cluster from the backup that this restores into %d')
+    .option(
+      '--from-backup <command>',
+      'create the cluster from a backup, which this shell command restores into %d',
+    )
     .option('--target-time <time>', 'recover that backup up to this time')
-    .option('--accept-data-loss', 'keep a restore that has missed WAL of a damaged archive')
+    .option('--accept-data-loss', 'keep the restored data even if the archive is damaged and WAL is missing')
     .option('--network <cidr>', 'network of nodes and clients; may be repeated (default: all)', collectOption)
     .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collectOption)
     .option('--settings-file <file>', 'settings in the syntax of postgresql.conf; reloaded on a change')
-    .option('--hba-file <file>', 'client rules above the default ones; reloaded on a change')
+    .option('--hba-file <file>', 'pg_hba.conf lines that come before the default ones; reloaded on a change')
     .option('--peer-ca-file <file>', "CA with which the nodes verify each other's certificates")
     .option('--pools <list>', 'HOST[:PORT] of the pools of run-pool, which a switchover pauses')
     .option('--pool-password-file <file>', 'file with the password of those pools')
-    .option('--pool-started-file <file>', 'while this file is missing, a stopped pool is no fault')
+    .option('--pool-started-file <file>', 'do not report a stopped pool until this file exists')
     .option('--slot-share <percent>', 'max_slot_wal_keep_size as a share of the volume')
-    .option('--init-scripts <dir>', 'first-start scripts (default: /docker-entrypoint-initdb.d)')
+    .option(
+      '--init-scripts <dir>',
+      'scripts to run when the cluster is created (default: /docker-entrypoint-initdb.d)',
+    )
     .option('--http-listen <address>', 'ADDRESS:PORT of the HTTP listener, or off (default: *:8008)')
-    .option('--stop-timeout <duration>', 'time for the handover and the stop (default: 25s)')
+    .option('--stop-timeout <duration>', 'time allowed for the switchover and the shutdown (default: 25s)')
     .option('--bin-directory <dir>', 'directory of the PostgreSQL programs (default: detected)')
     .action(async (options) => {
       const { runNode } = await import('../run/run.js');
@@ -46,7 +52,7 @@ export function addRun(program: Command, finish: Finish): void {
 export function addRunPool(program: Command, finish: Finish): void {
   program
     .command('run-pool')
-    .summary('Run a PgBouncer for the nodes of run in the foreground')
+    .summary('Run a PgBouncer for the nodes of "pgkeeper run"')
     .description(
       "Run a PgBouncer in front of HAProxy's write port. Give its address to --pools of every node, and " +
         'its password file to --pool-password-file. A switchover then gives its clients no error.',

@@ -31,9 +31,9 @@ export function addSet(program: Command, finish: Finish): void {
 function addHba(program: Command, finish: Finish): void {
   const hba = program
     .command('hba')
-    .summary('Show or replace the client rules of every node')
+    .summary('Show or replace the pg_hba.conf rules of every node')
     .description(
-      "Show the lines of pg_hba.conf that all nodes share, or replace them. They stand above each node's " +
+      "Show the lines of pg_hba.conf that all nodes share, or replace them. They come before each node's " +
         'own lines, and the first match wins. Each node checks new rules first. Run it on any node.',
     );
   addConnectionOptions(hba)

@@ -107,7 +107,7 @@ export function addRebuild(program: Command, finish: Finish): void {
     )
     .argument('<node>', 'the standby or replica');
   addConnectionOptions(command)
-    .option('--dry-run', 'only check that the cluster can do without it')
+    .option('--dry-run', 'only check that the cluster can run without this server meanwhile')
     .option('--yes', 'do not ask for confirmation')
     .option('--timeout <duration>', 'how long each step may go without progress', '60s')
     .option('--json', 'print JSON')

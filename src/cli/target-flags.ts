@@ -4,17 +4,18 @@ import { type Command, Option } from 'commander';
 const targets = [
   [
     '--target-time <time>',
-    'restore the commits up to this time; in UTC unless it has a zone (default: all that the archive has)',
+    'restore the commits up to this time; in UTC unless you give a time zone (default: everything in the archive)',
   ],
-  ['--before-xid <id>', 'restore the commits before that of this transaction'],
-  ['--target-name <name>', 'restore the commits before this point of pg_create_restore_point()'],
+  ['--before-xid <id>', 'restore up to just before this transaction committed'],
+  ['--target-name <name>', 'restore up to this restore point, made with pg_create_restore_point()'],
   ['--target-lsn <lsn>', 'restore the WAL before this position'],
 ] as const;
 
 export const targetKeys = ['targetTime', 'beforeXid', 'targetName', 'targetLsn', 'targetTimeline', 'backup'];
 
-export function addTargetOptions(command: Command): Command {
-  const options = targets.map(([flags, description]) => new Option(flags, description));
+/** `prefix` begins each description. */
+export function addTargetOptions(command: Command, prefix = ''): Command {
+  const options = targets.map(([flags, description]) => new Option(flags, prefix + description));
   for (const option of options)
     command.addOption(
       option.conflicts(options.filter((one) => one !== option).map((one) => one.attributeName())),
@@ -22,7 +23,10 @@ export function addTargetOptions(command: Command): Command {
   return command
     .option(
       '--target-timeline <number>',
-      'timeline to follow (default: the one that the cluster was on at the target)',
+      `${prefix}timeline to follow (default: the one that the cluster was on at the target)`,
     )
-    .option('--backup <label>', "pgBackRest's backup to begin with (default: the newest before the target)");
+    .option(
+      '--backup <label>',
+      `${prefix}the pgBackRest backup to start from (default: the newest before the target)`,
+    );
 }

@@ -79,7 +79,7 @@ export const settingsTable = {
     'keepalive_count',
     integer(1, 1000),
     '3',
-    'missed heartbeats before a failover; failover time T = keepalive_time x keepalive_count',
+    'missed heartbeats before a failover; the failover timeout T is keepalive_time x keepalive_count',
     ['keepalives_count'],
   ),
   leaseTtlMs: setting(
@@ -92,13 +92,13 @@ export const settingsTable = {
     'worker_grace',
     duration(0, longestGraceMs),
     '0',
-    'how long a master whose standbys confirm its WAL may lack its worker or its lease; 0 = it is killed after T',
+    'how long a master may keep running without its worker or its lease, while its standbys confirm its WAL; 0 = it is killed after T',
   ),
   holdTimeMs: setting(
     'hold_time',
     duration(0, longestGraceMs),
     null,
-    'with worker_grace, how long a master without its lease may lack confirmations (default and minimum T)',
+    'with worker_grace, how long a master without its lease may wait for a standby to confirm its WAL (default and minimum T)',
   ),
   fastFailover: setting(
     'fast_failover',
@@ -147,7 +147,7 @@ export const settingsTable = {
     'event_mode',
     oneOf(['warnings', 'pager']),
     'warnings',
-    'pager: event_command skips what is planned or passes by itself, and also gets outcomes and the ends of faults',
+    'pager: event_command is not run for planned work or short faults, but is also run when a failover or a fault has ended',
   ),
   startCommand: setting(
     'start_command',
@@ -221,7 +221,7 @@ export const settingsTable = {
     'startup_grace',
     duration(0),
     '30s',
-    'how long the master may take to boot after every node that may lead was down',
+    'how long the master may take to boot after every node that may become master was down',
   ),
   hostSetup: setting(
     'host_setup',

@@ -1,186 +1,233 @@
-/** The codes of the findings that pages and metrics show. Each finding has its own fix, so the advice is general. */
-import type { CodeText } from './other-codes.js';
+/** The codes of the findings that alerts and metrics show. Each finding has its own fix, so the advice is general. */
+import { type CodeTable, seeCheck } from './other-codes.js';
 
-const seeStatus = '`pgkeeper status` names the cause and the fix.';
-const seeCheck = '`pgkeeper check` names the cause and the fix.';
-const seeExplain = '`pgkeeper explain` says what an election would wait for.';
-const seeBackups =
-  'Run `pgkeeper backup list`, and see [Watch the backups](backup-schedule.md#watch-the-backups).';
+const seeStatus = 'Run `pgkeeper status` for the fix.';
+const seeExplain = 'Run `pgkeeper explain` for details.';
 
 /** A finding whose code is also a reason code has no row: that of the reason code explains both. */
-const table = {
-  failover: ['A failover would be blocked now, or it is unknown whether it would work.', seeExplain],
+export const findingCodes: CodeTable = {
+  failover: ['If the master failed now, the failover would be blocked, or might not work.', seeExplain],
   'former-master-runs': [
-    'A node that was removed as lost answers as master.',
+    'A node that was removed as lost is running as a master.',
     'Stop one of the two masters.',
   ],
-  'no-master': ['No node takes writes.', seeExplain],
-  'no-candidate': ['No standby may be promoted.', 'Give one a priority above 0, or end its maintenance.'],
-  'lag-limit': ['Every standby is further behind than `max_failover_lag`.', seeExplain],
-  'stale-data': ['The only candidate has not caught up since a rewind or copy.', seeExplain],
-  'lacks-commits': ['A node lacks acknowledged commits.', 'Do not fail over to it. Its worker repairs it.'],
-  'elections-fail': ['The elections of a standby keep failing.', "Read its worker's log."],
-  'slow-election': ['An election would take longer than usual.', seeExplain],
-  'startup-grace': ['The next master has just started, and would wait for `startup_grace`.', null],
-  'apply-delay': ['A standby delays its replay.', seeExplain],
-  archive: ["A standby's `restore_command` would hold up an election.", seeExplain],
-  'recovery-conflict': ["A query holds up a standby's replay.", 'End that query.'],
-  'replay-paused': ["A standby's replay is paused.", 'On that standby, run `SELECT pg_wal_replay_resume()`.'],
-  'vote-lock': ['A session that is no worker holds a vote.', seeExplain],
-  'other-history': ['A node has another history than the master.', seeExplain],
-  unreachable: ['A server does not answer.', seeStatus],
+  'no-master': ['The cluster has no master, so writes fail.', seeExplain],
+  'no-candidate': [
+    'No standby is allowed to become master.',
+    'Give a standby a priority above 0, or end its maintenance.',
+  ],
+  'lag-limit': ['Every standby is further behind than `max_failover_lag` allows.', seeExplain],
+  'stale-data': [
+    'The only standby that could take over has not caught up since a rewind or copy.',
+    seeExplain,
+  ],
+  'lacks-commits': [
+    'A node is missing acknowledged commits.',
+    'Do not fail over to that node. Its worker repairs it automatically.',
+  ],
+  'elections-fail': ['A standby keeps failing to get elected.', "Read the log of that standby's worker."],
+  'slow-election': ['A failover would take longer than usual.', seeExplain],
+  'startup-grace': [
+    'The next master has just started, so a failover would first wait for `startup_grace` to pass.',
+    null,
+  ],
+  'apply-delay': ['A standby has `recovery_min_apply_delay` set, which can hold up a failover.', seeExplain],
+  archive: ["A standby's `restore_command` would hold up a failover.", seeExplain],
+  'recovery-conflict': ['A query on a standby blocks the replay of WAL.', 'End that query.'],
+  'replay-paused': [
+    'WAL replay is paused on a standby.',
+    'On that standby, run `SELECT pg_wal_replay_resume()`.',
+  ],
+  'vote-lock': ['Another application holds the advisory lock that pgkeeper uses for votes.', seeExplain],
+  'other-history': ["A node's WAL has diverged from the master's.", seeExplain],
+  unreachable: ['A PostgreSQL server does not answer.', seeStatus],
   'unreachable-from-here': [
-    'Only this host does not reach a server.',
-    'Run `pgkeeper check` on its own host too.',
+    'This host cannot reach a server that the other nodes can reach.',
+    "Also run `pgkeeper check` on that server's host.",
   ],
   full: [
-    'A server has few free connections, or none.',
-    'The finding names the role and the address with most sessions. End those, or raise `max_connections` with `pgkeeper set`.',
+    'A server has few or no free connections.',
+    'End the sessions that the finding lists, or raise `max_connections` with `pgkeeper set`.',
   ],
   'role-limit': [
-    'The role of the workers or of the pools is at its `CONNECTION LIMIT`, or near it.',
+    'The role of the workers or pools is at or near its `CONNECTION LIMIT`.',
     'Remove the limit with `ALTER ROLE`.',
   ],
   'few-wal-senders': [
-    'Other consumers use so many WAL senders that a standby or a fresh copy may be locked out.',
-    'Stop the consumers that the finding names, or raise `max_wal_senders` with `pgkeeper set`.',
+    'So many WAL senders are in use that a standby may be unable to connect.',
+    'Stop the consumers that the finding lists, or raise `max_wal_senders`.',
   ],
   'few-slots': [
-    'A server has too few free replication slots for a new node or a fresh copy.',
-    'Drop unused slots, or raise `max_replication_slots` with `pgkeeper set`.',
+    'A server has too few free replication slots to add or rebuild a node.',
+    'Drop unused slots, or raise `max_replication_slots`.',
   ],
   'disk-low': [
-    'A disk has little space or few inodes left, or will be full within hours.',
-    'The finding names what uses the disk. See [Disk and WAL](troubleshooting.md#disk-and-wal).',
+    'A disk is low on space or inodes, or will be full within hours.',
+    '[Free up space](troubleshooting.md#disk-and-wal). The finding lists what uses the disk.',
   ],
-  'no-session': ["A standby's worker has no session on another voter.", seeCheck],
-  'no-worker': ['A node has no running worker.', 'Start the worker on that host, and read its log.'],
-  'no-vote': ['A registered node or witness has no vote yet.', 'It gets one when it streams or answers.'],
+  'no-session': ["A standby's worker is not connected to one of the other nodes or witnesses.", seeCheck],
+  'no-worker': [
+    'The pgkeeper worker is not running on a node.',
+    'Start the worker on that host, and read its log.',
+  ],
+  'no-vote': [
+    'A new node or witness does not take part in elections yet.',
+    'Wait until the node streams, or the witness answers.',
+  ],
   'without-lease': [
-    'The master runs without its lease.',
-    'Start its worker. See [A master without its lease](failures.md#a-master-without-its-lease).',
+    "The master's worker is down or cannot reach a majority, but the master [still runs](failures.md#a-master-without-its-lease).",
+    "Start the master's worker, or repair its network.",
   ],
-  lease: ['The master holds too few votes.', "Read its worker's log."],
-  quorum: ['The voters cannot form a majority after a loss, or disagree on `quorum`.', seeCheck],
+  lease: ['The master has too few votes to stay master.', "Read the log of the master's worker."],
+  quorum: [
+    'The number of nodes and witnesses is too small or even, or the nodes disagree on the setting `quorum`.',
+    seeCheck,
+  ],
   'two-strict-nodes': [
-    'With two nodes and `quorum = strict`, the loss of one stops writes.',
+    'With two nodes and `quorum = strict`, writes stop when either node fails.',
     'Add a witness.',
   ],
-  'foreign-witness': ['Another server answers in the place of a witness.', seeStatus],
-  'second-writable': ['A second node is writable.', 'Keep clients away from it, and start its worker.'],
-  registry: ['The registry contradicts itself or the servers.', seeCheck],
-  unregistered: ['The server is not in the registry.', 'Run `pgkeeper join` or `pgkeeper add-node`.'],
-  node_name: ['A server has another `node_name` than it is registered with.', seeCheck],
-  'shared-name': ['Two servers stream under one name.', 'Stop the one that is a copy.'],
+  'foreign-witness': ["An unexpected server answers at a witness's address.", seeStatus],
+  'second-writable': [
+    'A node other than the master accepts writes.',
+    'Keep clients away from that node, and start its worker.',
+  ],
+  registry: ["pgkeeper's tables are inconsistent, or do not match the servers.", seeCheck],
+  unregistered: ['This server is not registered as a node.', 'Run `pgkeeper join` or `pgkeeper add-node`.'],
+  node_name: ["A server's `pg_keeper.node_name` differs from its registered name.", seeCheck],
+  'shared-name': ['Two servers replicate under the same name.', 'Stop the server that is not the real node.'],
   'archive-discarded': [
-    'Backups are scheduled, but `archive_command` does nothing, as `/bin/true` does.',
-    'Correct it with `pgkeeper set`, and take a backup.',
+    '`archive_command` throws the WAL away, for example because it is `/bin/true`.',
+    'Correct the command with `pgkeeper set`, and take a backup.',
   ],
   'standby-cannot-archive': [
-    'A standby could not archive WAL or take a backup if it became master.',
-    'On that host, repair the mount, the key or the file that the error names.',
+    'A standby could not archive WAL or take backups if it became master.',
+    'On that host, repair the mount, key or file shown in the error.',
   ],
-  'unchecked-stream': ['A server streams under the name of a node that is down.', 'Stop it if it is a copy.'],
-  'last-contact': ['A standby has lost its master.', seeExplain],
+  'unchecked-stream': [
+    'A server replicates under the name of a node that is down.',
+    'If that server is a copy of the node, stop it.',
+  ],
+  'last-contact': ['A standby has lost contact with the master.', seeExplain],
   'far-behind': [
-    'A standby or replica is 128 MB or more behind.',
-    'Check its network, its disk and its long queries.',
+    'A standby or read replica lags by 128 MB or more.',
+    'Check its network and disk, and look for long queries on it.',
   ],
-  degraded: ['No synchronous standby is left, so commits are only on the master.', 'Bring a standby back.'],
+  degraded: [
+    'No synchronous standby is available, so new commits are stored only on the master.',
+    'Start a standby, or repair its replication.',
+  ],
   'sync-weakened': [
-    'Synchronous replication is off, or weaker than the configuration asks for, so a failover can lose commits.',
-    'Run the `pgkeeper set` line that `pgkeeper check` prints.',
+    'Synchronous replication is off or weaker than configured, so a failover can lose commits.',
+    'Run the command that `pgkeeper check` prints.',
   ],
-  'too-few-standbys': ['Commits wait for fewer standbys than configured.', 'Bring a standby back.'],
-  'slow-commits': ['Commits wait long for a standby.', seeStatus],
-  'idle-strict-mode': ['`sync_mode = strict` has no effect without synchronous replication.', seeStatus],
-  'idle-zone-mode': ['`zone_mode = strict` has no effect.', seeStatus],
-  replica: ['A replica is down, or does not stream.', seeStatus],
-  overloaded: [
-    'The master is overloaded.',
-    'Reduce its load. See [A busy master](failures.md#a-busy-master).',
+  'too-few-standbys': [
+    'Commits are confirmed by fewer standbys than you configured.',
+    'Bring the missing standbys back.',
   ],
+  'slow-commits': ['Commits are slow, because they wait for a standby.', seeStatus],
+  'idle-strict-mode': [
+    '`sync_mode = strict` has no effect, because synchronous replication is off.',
+    seeStatus,
+  ],
+  'idle-zone-mode': ['`zone_mode = strict` is set, but has no effect.', seeStatus],
+  replica: ['A read replica is down, or receives no WAL.', seeStatus],
+  overloaded: ['The master is [overloaded](failures.md#a-busy-master).', 'Reduce the load on the master.'],
   disk: [
-    'A disk is full or stalled.',
-    'Check that storage, and see [Disk and WAL](troubleshooting.md#disk-and-wal).',
+    'A disk is full, or has stopped accepting writes.',
+    'See [Disk and WAL](troubleshooting.md#disk-and-wal).',
   ],
-  'gate-closed': ["The master's commit gate refuses commits.", "Read its worker's log."],
-  'gate-unarmed': ["The master's commit gate protects nothing yet.", seeStatus],
-  'gate-off': ['The commit gate of a node is turned off.', seeStatus],
-  'gate-outdated': ['A server runs an older commit gate than is installed.', 'Run `pgkeeper restart`.'],
+  'gate-closed': [
+    "pgkeeper's server module (the commit gate) rejects commits on the master.",
+    "Read the log of the master's worker.",
+  ],
+  'gate-unarmed': ["pgkeeper's server module (the commit gate) does not protect the master yet.", seeStatus],
+  'gate-off': ["pgkeeper's server module (the commit gate) is turned off on a node.", seeStatus],
+  'gate-outdated': [
+    "A server still runs an older version of pgkeeper's server module.",
+    'Run `pgkeeper restart`.',
+  ],
   'unknown-version': [
-    'A server has a version of PostgreSQL that this release does not know.',
+    "This pgkeeper release does not know a server's PostgreSQL version.",
     'Upgrade pgkeeper.',
   ],
-  replaced: ['The program of a running server was replaced on disk.', 'Run `pgkeeper restart --pending`.'],
-  outside: ['A server runs outside its systemd unit.', seeStatus],
-  stopped: ["Root or the package manager has stopped a server's unit.", 'Start that unit.'],
+  replaced: [
+    'PostgreSQL was updated on disk, but the server still runs the old program.',
+    'Run `pgkeeper restart --pending`.',
+  ],
+  outside: ['A PostgreSQL server runs outside its systemd unit.', seeStatus],
+  stopped: ["An administrator or a package upgrade stopped PostgreSQL's systemd unit.", 'Start that unit.'],
   'lost-settings': [
-    "A server's configuration files have lost lines that `init` or `join` wrote.",
-    'Put back the lines that `pgkeeper check` shows. See [A part was removed](troubleshooting.md#a-part-was-removed).',
+    "Lines that `pgkeeper init` or `pgkeeper join` wrote are missing from a server's configuration.",
+    '[Put back the lines](troubleshooting.md#a-part-was-removed) that `pgkeeper check` shows.',
   ],
   'not-applied': ['`pgkeeper run` could not apply a setting or a file.', "Read that container's log."],
-  'not-ready': ['A standby has a fault that can harm a failover.', seeCheck],
-  'login-in-doubt': ["A worker's trial login fails, perhaps because of load.", seeStatus],
-  'slow-lookup': ["The lookup of a node's name is slow.", 'Repair the name servers, or use `/etc/hosts`.'],
+  'not-ready': ['A standby has a fault that could make a failover fail.', seeCheck],
+  'login-in-doubt': ["A worker's test login fails, perhaps only because of high load.", seeStatus],
+  'slow-lookup': ["Resolving a node's host name is slow.", 'Repair your DNS servers, or use `/etc/hosts`.'],
   'socket-lost': [
     'A server runs, but its Unix socket is missing or denies access.',
-    '`pgkeeper status` names the socket and the fix. Only a restart of the server makes a missing socket again.',
+    'Run `pgkeeper status` for the fix. Only a restart of PostgreSQL recreates a missing socket.',
   ],
-  'listener-closed': ["A worker's HTTP listener is closed, so HAProxy does not find that node.", seeStatus],
-  'unknown-to-proxy': ['An HAProxy does not know a node.', seeStatus],
+  'listener-closed': ["A worker's HTTP port is closed, so HAProxy cannot check that node.", seeStatus],
+  'unknown-to-proxy': ['A node is missing from the configuration of an HAProxy.', seeStatus],
   'unreached-by-proxy': [
-    "A running HAProxy does not reach a node's HTTP listener or PostgreSQL port, so its clients are cut off whenever that node is master.",
-    "Check the firewalls between the proxy's host and that node, and the node's address and ports in haproxy.cfg.",
+    'An HAProxy cannot reach a node, so its clients are cut off whenever that node is master.',
+    "Check the firewalls, and the node's address, HTTP port and PostgreSQL port in `haproxy.cfg`.",
   ],
   'pool-fails': [
-    'A pool is down or paused, or its clients do not reach the master.',
-    'On its host, see that PgBouncer and HAProxy run. `pgkeeper check` logs in through each pool.',
+    'A PgBouncer pool is down or paused, or cannot reach the master.',
+    "Check that PgBouncer and HAProxy run on the pool's host. `pgkeeper check` tests each pool.",
   ],
-  maintenance: ['A node is in maintenance.', 'Run `pgkeeper maintenance NODE off` when the work is done.'],
-  'pending-restart': ['A changed setting waits for a restart.', 'Run `pgkeeper restart --pending`.'],
+  maintenance: [
+    'A node is in maintenance, so it cannot become master.',
+    'Run `pgkeeper maintenance NODE off` when your work is done.',
+  ],
+  'pending-restart': [
+    'A changed setting takes effect only after a restart of PostgreSQL.',
+    'Run `pgkeeper restart --pending`.',
+  ],
   'request-open': [
-    'A switchover or failover has been requested, and has not ended.',
-    'Run `pgkeeper events`.',
+    'A requested switchover or failover has not finished yet.',
+    'Run `pgkeeper events` to see its progress.',
   ],
-  'password-change-open': ["A change of the workers' password has not been finished.", seeStatus],
+  'password-change-open': ["A change of the workers' password is not finished.", seeStatus],
   'archive-failing': [
-    '`archive_command` fails, so WAL piles up, and a restore would lack the newest commits.',
-    "With pgBackRest the finding has the reason, and otherwise the server's log. Repair the archive, or correct the command with `pgkeeper set`.",
+    '`archive_command` fails, so WAL piles up and a restore would miss the newest commits.',
+    'Look for the error in the finding or the PostgreSQL log. Repair the archive, or correct the command.',
   ],
   'archive-foreign-timeline': [
-    "The WAL archive has a later timeline than the master's. Archiving would stop after a failover to that timeline.",
-    'Stop the server that has written it, and [move its files away](wal-archive.md#another-servers-timeline-in-the-archive).',
+    'Another server has written a later timeline into the WAL archive, so archiving could stop after a failover.',
+    'Stop that server, and [move its files away](wal-archive.md#another-servers-timeline-in-the-archive).',
   ],
-  'archive-stalled': ['`archive_command` hangs, or its program is missing.', "Read the server's log."],
-  'archive-suspended': ['`archive_mode` is on without a command, so WAL piles up.', seeBackups],
+  'archive-stalled': ['`archive_command` hangs, or its program is missing.', 'Read the PostgreSQL log.'],
+  'archive-suspended': ['`archive_mode` is on but `archive_command` is empty, so WAL piles up.', seeStatus],
   'old-transaction-ids': [
-    'Vacuum is far behind with freezing. When the transaction ids run out, PostgreSQL takes no more writes.',
-    'End what holds back vacuum, and run `VACUUM` in the database that the finding names.',
+    'Transaction ID wraparound is approaching, at which point PostgreSQL stops accepting writes.',
+    'End whatever blocks vacuum, and run `VACUUM` in the database shown in the finding.',
   ],
   'vacuum-blocked': [
-    'A slot or an old transaction keeps vacuum from removing dead rows on the master.',
-    'End that transaction, or bring back the node or consumer of that slot.',
+    'A replication slot or an old transaction prevents vacuum from removing dead rows on the master.',
+    "End the transaction, or bring back the slot's consumer.",
   ],
   'many-subtransactions': [
-    'A transaction has written in more than 64 subtransactions. A standby that starts accepts no session until it ends.',
-    'Restart no standby before that. `pgkeeper restart` waits by itself.',
+    'A transaction has over 64 subtransactions. A standby that starts now refuses connections until that transaction ends.',
+    'Wait before you restart a standby. `pgkeeper restart` waits automatically.',
   ],
   'read-only-master': [
-    'The master, or each of your databases, has `default_transaction_read_only` on.',
-    'Turn it off with `pgkeeper set`, or with `ALTER DATABASE`.',
+    '`default_transaction_read_only` is on for the master, or for all your databases.',
+    'Turn the setting off with `pgkeeper set` or `ALTER DATABASE`.',
   ],
   'event-command-fails': [
-    'The last call of `event_command` on a node has failed.',
+    '`event_command` failed on a node, so you may miss alerts.',
     'Correct the command, and run `pgkeeper test-page`.',
   ],
   'failed-check': [
     "A worker's periodic check has found a fault.",
-    'Run `pgkeeper check` on the host of that node.',
+    "Run `pgkeeper check` on that node's host.",
   ],
-  unverified: ['Something could not be read on a server.', 'Correct what the error names.'],
-} as const satisfies Readonly<Record<string, readonly [meaning: string, advice: string | null]>>;
-
-export const findingCodes: Readonly<Record<string, CodeText>> = Object.fromEntries(
-  Object.entries(table).map(([name, [meaning, advice]]) => [name, { meaning, advice }]),
-);
+  unverified: [
+    'pgkeeper could not read some information from a server.',
+    'Correct the error shown in the finding.',
+  ],
+};

@@ -1,126 +1,107 @@
 /** The codes that are no decisions of a worker. The rules of reason-advice.ts apply to their texts. */
 
-export interface CodeText {
-  readonly meaning: string;
-  readonly advice: string | null;
-}
+/** Without advice, nobody needs to act. */
+export type CodeText = readonly [meaning: string, advice: string | null];
 
 export type CodeTable = Readonly<Record<string, CodeText>>;
 
+export const seeCheck = 'Run `pgkeeper check` for the fix.';
+
 export const guardCodes = {
-  'guard-ends-server': {
-    meaning:
-      "The master's deadline has passed and its worker did not renew it, so the guard kills the server.",
-    advice:
-      'Find out whether the worker was stopped, hung or lost its majority. With `worker_grace`, a healthy master [stays longer](failures.md#a-master-without-its-lease).',
-  },
-  'guard-ended-server': {
-    meaning: 'The guard has killed the server, which can restart only as a standby.',
-    advice: 'Start the worker if it does not run. It brings the server back.',
-  },
-  'guard-spares-server': {
-    meaning: "The master's deadline has passed, but the server keeps running while its permit is valid.",
-    advice:
-      'Start the worker, or let it reach a majority. See [A master without its lease](failures.md#a-master-without-its-lease).',
-  },
-  'guard-fenced-server': {
-    meaning:
-      "The master's deadline has passed, and its server has crashed or shut down. It can restart only as a standby.",
-    advice: 'Start the worker if it does not run. It brings the server back.',
-  },
-  'guard-failed': {
-    meaning: 'The guard cannot open the data directory, or server processes have survived its kill.',
-    advice: 'Check the rights of the data directory, or look for processes that wait for a disk (state D).',
-  },
+  'guard-ends-server': [
+    "The master's worker did not renew the lease in time, so the guard kills PostgreSQL.",
+    'Find out whether the worker was stopped, hung or lost its majority. [`worker_grace`](failures.md#a-master-without-its-lease) gives the worker more time.',
+  ],
+  'guard-ended-server': [
+    'The guard has killed PostgreSQL, which can now restart only as a standby.',
+    'Make sure that the worker runs. The worker then restarts PostgreSQL.',
+  ],
+  'guard-spares-server': [
+    "The master's lease has expired, but PostgreSQL [may keep running](failures.md#a-master-without-its-lease) for a limited time.",
+    "Start the master's worker, or repair its network.",
+  ],
+  'guard-fenced-server': [
+    'The master went down and its lease has expired, so it can restart only as a standby.',
+    'Make sure that the worker runs. The worker then restarts PostgreSQL.',
+  ],
+  'guard-failed': [
+    'The guard cannot open the data directory, or could not kill all PostgreSQL processes.',
+    "Check the directory's permissions, or look for processes that wait for a disk (state D).",
+  ],
 } satisfies CodeTable;
 
 export const registryCodes = {
-  'node-added': { meaning: 'A node was registered.', advice: null },
-  'node-removed': { meaning: 'A node was removed from the registry.', advice: null },
-  'witness-added': { meaning: 'A witness was registered.', advice: null },
-  'witness-removed': { meaning: 'A witness was removed from the registry.', advice: null },
-  'replica-added': { meaning: 'A replica was registered.', advice: null },
-  'replica-removed': { meaning: 'A replica was removed from the registry.', advice: null },
-  'upstream-set': { meaning: 'The upstream of a replica was changed.', advice: null },
-  'made-node': { meaning: 'A replica was turned into a node.', advice: null },
-  'made-replica': { meaning: 'A node was turned into a replica.', advice: null },
-  paused: {
-    meaning: 'An operator paused automatic promotion and fencing.',
-    advice: 'Run `pgkeeper resume` when the work is done.',
-  },
-  'maintenance-begun': {
-    meaning: 'A node is in maintenance: it is not promoted, and its worker leaves its server alone.',
-    advice: 'Run `pgkeeper maintenance NODE off` when the work is done.',
-  },
-  'maintenance-ended': { meaning: 'The maintenance of a node has ended.', advice: null },
-  'priority-set': { meaning: 'The priority of a node was changed.', advice: null },
-  'rebuild-requested': {
-    meaning: 'An operator requested a fresh copy for a standby or replica.',
-    advice: null,
-  },
-  'zone-set': { meaning: 'The zone of a server was changed.', advice: null },
-  'replication-host-set': {
-    meaning: 'The address at which standbys replicate from a node was changed.',
-    advice: null,
-  },
+  'node-added': ['A node was added to the cluster.', null],
+  'node-removed': ['A node was removed from the cluster.', null],
+  'witness-added': ['A witness was added to the cluster.', null],
+  'witness-removed': ['A witness was removed from the cluster.', null],
+  'replica-added': ['A read replica was added to the cluster.', null],
+  'replica-removed': ['A read replica was removed from the cluster.', null],
+  'upstream-set': ['A read replica was set to stream from another server.', null],
+  'made-node': ['A read replica was turned into a node.', null],
+  'made-replica': ['A node was turned into a read replica.', null],
+  paused: ['An operator paused automatic failover.', 'Run `pgkeeper resume` when the work is done.'],
+  'maintenance-begun': [
+    'A node was put into maintenance.',
+    'Run `pgkeeper maintenance NODE off` when the work is done.',
+  ],
+  'maintenance-ended': ['A node was taken out of maintenance.', null],
+  'priority-set': ['The failover priority of a node was changed.', null],
+  'rebuild-requested': ["An operator requested a fresh copy of a standby's data.", null],
+  'zone-set': ['The zone of a server was changed.', null],
+  'replication-host-set': ['The address at which standbys replicate from a node was changed.', null],
 } satisfies CodeTable;
 
 export const upgradeCodes = {
-  upgraded: { meaning: 'The cluster was upgraded to a new major version of PostgreSQL.', advice: null },
-  'upgrade-aborted': {
-    meaning: 'A major upgrade was aborted.',
-    advice: 'Correct what the message names, and run [the upgrade](major-upgrade.md) again.',
-  },
-  'upgrade-step-failed': {
-    meaning: 'A step of a major upgrade failed on one node.',
-    advice:
-      'Correct what the message names. See [An interrupted upgrade](troubleshooting.md#an-interrupted-upgrade).',
-  },
-  'upgrade-warning': {
-    meaning: 'A major upgrade found a fault that does not stop it.',
-    advice: 'Correct what the message names.',
-  },
-  'upgrade-statistics-failed': {
-    meaning: "The planner's statistics could not be collected after a major upgrade.",
-    advice: 'Run `vacuumdb --all --analyze-in-stages` on the master, as a superuser.',
-  },
+  upgraded: ['The cluster was upgraded to a new major version of PostgreSQL.', null],
+  'upgrade-aborted': [
+    'A major upgrade was aborted.',
+    'Correct the error shown in the message, and run [the upgrade](major-upgrade.md) again.',
+  ],
+  'upgrade-step-failed': [
+    'A step of a major upgrade failed on one node.',
+    'See [An interrupted upgrade](troubleshooting.md#an-interrupted-upgrade).',
+  ],
+  'upgrade-warning': [
+    'A major upgrade found a fault, but continues.',
+    'Correct the fault shown in the message.',
+  ],
+  'upgrade-statistics-failed': [
+    "The planner's statistics could not be collected after a major upgrade.",
+    'Run `vacuumdb --all --analyze-in-stages` on the master, as a superuser.',
+  ],
 } satisfies CodeTable;
 
 export const historyCodes = {
-  crash: {
-    meaning: 'The old master dropped its connections and refused new ones, or its worker reported a crash.',
-    advice: 'Read its server log for the cause.',
-  },
-  shutdown: {
-    meaning: 'The old master was shut down cleanly, and not started again in time.',
-    advice: 'Run `pgkeeper switchover` before planned work on the master.',
-  },
-  'hung-server': {
-    meaning: 'The old master stopped answering, and its worker killed it.',
-    advice: 'Look for a disk that hangs, or a host that has run out of memory.',
-  },
-  'unusable-server': {
-    meaning:
-      'The old master [served no clients](failures.md#a-master-that-serves-nobody), and its worker killed it.',
-    advice: 'Repair the cause, which the event `server-unusable` names.',
-  },
-  'silent-master': {
-    meaning: 'The old master stopped answering.',
-    advice: 'Look for a lost host, a network partition or a stall.',
-  },
-  'silent-worker': {
-    meaning: "The old master's worker hung or was not running, so the guard killed the server.",
-    advice:
-      "Read that worker's log. With `worker_grace`, a healthy master [stays longer](failures.md#a-master-without-its-lease).",
-  },
-  'lost-lease': {
-    meaning: "The old master's worker got no majority of the votes within `worker_grace` or `hold_time`.",
-    advice: 'Check the network between that host and the other voters.',
-  },
-  switchover: { meaning: 'The master was moved on purpose.', advice: null },
-  'operator-failover': {
-    meaning: 'An operator promoted a standby. `pgkeeper history` prints this as "manual failover".',
-    advice: null,
-  },
-  upgrade: { meaning: 'A major upgrade restarted the master, which stayed the same node.', advice: null },
+  crash: ['PostgreSQL crashed on the old master.', 'Read its log to find the cause.'],
+  shutdown: [
+    'The old master was shut down cleanly, and not started again in time.',
+    'Run `pgkeeper switchover` before planned work on the master.',
+  ],
+  'hung-server': [
+    'PostgreSQL hung on the old master, so the worker killed it.',
+    "Check that host's disks and memory.",
+  ],
+  'unusable-server': [
+    '[Clients could not use](failures.md#a-master-that-serves-nobody) the old master, so the worker killed it.',
+    'The event `server-unusable` shows the fault to repair.',
+  ],
+  'silent-master': [
+    'The old master stopped answering.',
+    'Check whether its host went down, stalled, or lost its network.',
+  ],
+  'silent-worker': [
+    "The old master's worker hung or was not running, so the guard killed PostgreSQL.",
+    "Read that worker's log. [`worker_grace`](failures.md#a-master-without-its-lease) gives a worker more time.",
+  ],
+  'lost-lease': [
+    "The old master's worker could not reach a majority in time.",
+    'Check the network between that host and the other nodes.',
+  ],
+  switchover: ['The master was changed on purpose, by a switchover.', null],
+  'operator-failover': [
+    'An operator promoted a standby. `pgkeeper history` prints this as "manual failover".',
+    null,
+  ],
+  upgrade: ['A major upgrade restarted the master. The same node stayed master.', null],
 } satisfies CodeTable;

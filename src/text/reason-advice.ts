@@ -1,245 +1,499 @@
 /**
- * What to do about each reason code, in Markdown with links relative to docs/. Null means that nobody needs to act.
- * After a change, run `node scripts/reason-page.mjs`.
+ * What each reason code means and what to do, in Markdown with links relative to docs/. The reader knows none of
+ * pgkeeper's terms. After a change, run `node scripts/reason-page.mjs`.
  */
 import type { ReasonCode } from '../core/model/reasons.js';
+import { type CodeText, seeCheck } from './other-codes.js';
 
-export const reasonAdvice: Readonly<Record<ReasonCode, string | null>> = {
-  'worker-started': null,
-  'not-registered': 'Run `pgkeeper add-node`.',
-  'standby-connected': null,
-  'replica-started': null,
-  'replica-follows': null,
-  'replica-diverged':
-    'Save the data that you need before you run `pgkeeper rejoin`. A rejoin discards the old state that the delay has kept.',
-  'replica-promoted':
-    'Nothing after a take-over. Otherwise run `pgkeeper rejoin` on its host when you are done, or `pgkeeper del-replica`.',
-  'former-master': null,
-  'server-lost': 'Read the next message: it says whether the server was stopped, crashed or hangs.',
-  'server-stopped': 'To keep this server master, start it within T.',
-  'smart-shutdown':
-    '`pg_ctl stop -m fast` ends the wait. A standby then stays down until you start it. See [A smart shutdown](failures.md#a-smart-shutdown).',
-  'shutdown-escalated': "After `immediate`, see the server's log for what the shutdown waited for.",
-  'server-crashed': 'Read the server log to find out why. The worker restarts the server.',
-  'server-found-fenced':
-    'Look for `guard-ends-server` or `guard-fenced-server` in the worker log. If neither is there, read the server log. The worker starts the server as a standby.',
-  'server-frozen': 'Look for a disk that hangs, or a host that has run out of memory.',
-  'server-overloaded':
-    'Look for the load, or for a lock that logins wait for. See [A busy master](failures.md#a-busy-master).',
-  'overload-ended': null,
-  'renewal-late': 'Find what stalled the hosts or the network, or [raise T](settings.md#changing-t).',
-  'server-unusable':
-    'Repair the cause on that host. See [A master that serves nobody](failures.md#a-master-that-serves-nobody).',
-  'unusable-master-kept': 'Repair the cause on every node, the master first.',
-  'disk-stalled':
+export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
+  'worker-started': ['The worker has started.', null],
+  'not-registered': ['This server is not registered as a node.', 'Run `pgkeeper add-node`.'],
+  'standby-connected': ['This node is a standby of the master named in the message.', null],
+  'replica-started': ['This server runs as a read replica, which does not vote.', null],
+  'replica-follows': ['This read replica was told to stream from another server.', null],
+  'replica-diverged': [
+    'A delayed or manually promoted read replica can no longer follow the master.',
+    "Save any data that you need from the replica. Then run `pgkeeper rejoin` on its host, which discards the replica's old state.",
+  ],
+  'replica-promoted': [
+    'A read replica was promoted. Writes to that replica do not reach the cluster.',
+    "This is expected after `pgkeeper take-over`. Otherwise run `pgkeeper rejoin` on the replica's host, or remove the replica with `pgkeeper del-replica`.",
+  ],
+  'former-master': ['This node was the last master, and is now a standby.', null],
+  'server-lost': [
+    'The worker lost its connection to the local PostgreSQL server.',
+    'The next log message says whether the server was stopped, crashed or hangs.',
+  ],
+  'server-stopped': [
+    'PostgreSQL on the master was shut down cleanly.',
+    'To avoid a failover, start the server again within the failover timeout.',
+  ],
+  'smart-shutdown': [
+    'PostgreSQL is in a smart shutdown: it waits for clients to disconnect, and refuses new sessions.',
+    'Finish the shutdown with `pg_ctl stop -m fast`. A standby then stays down until you start it. See [A smart shutdown](failures.md#a-smart-shutdown).',
+  ],
+  'shutdown-escalated': [
+    'A shutdown of PostgreSQL took too long, so the worker switched to a faster shutdown mode.',
+    'If the new mode is `immediate`, look in the PostgreSQL log for what delayed the shutdown.',
+  ],
+  'server-crashed': [
+    'The local PostgreSQL server crashed.',
+    'The worker restarts the server. Read the PostgreSQL log to find the cause.',
+  ],
+  'server-found-fenced': [
+    'The worker found its PostgreSQL server down and fenced (allowed to start only as a standby).',
+    "The worker starts the server. To find the cause, look for `guard-ends-server` or `guard-fenced-server` in the worker's log, or else read the PostgreSQL log.",
+  ],
+  'server-frozen': [
+    'PostgreSQL on the master hangs, so the worker kills it.',
+    'Check whether a disk hangs, or whether the host has run out of memory.',
+  ],
+  'server-overloaded': [
+    'The master is overloaded. It still works, so there is no failover.',
+    'Reduce the load, or look for a lock that blocks new logins. See [A busy master](failures.md#a-busy-master).',
+  ],
+  'overload-ended': ['The master is no longer overloaded.', null],
+  'renewal-late': [
+    'The master renewed its lease late. A longer delay could cause a failover.',
+    'Find out what stalled the hosts or the network, or [raise the failover timeout](settings.md#changing-t).',
+  ],
+  'server-unusable': [
+    'The master runs, but clients cannot use it. The worker kills the server so that a standby takes over.',
+    'Repair [the fault](failures.md#a-master-that-serves-nobody) that the message reports.',
+  ],
+  'unusable-master-kept': [
+    'Clients cannot use the master, but pgkeeper does not fail over. The message says why.',
+    'Repair the fault on every node, starting with the master.',
+  ],
+  'disk-stalled': [
+    'A disk has stopped accepting writes.',
     'Look for a frozen file system or a storage device that hangs. See [Disk and WAL](troubleshooting.md#disk-and-wal).',
-  'disk-full': '[Free up space](troubleshooting.md#disk-and-wal), but never delete files from `pg_wal`.',
-  'slot-given-up':
-    'Free up space. A node that used the slot may need a fresh copy. See [When the disk runs short](nodes.md#when-the-disk-runs-short).',
-  'wal-room-short': '`pgkeeper status` says what to do. Act before that disk is full.',
-  'server-retired': null,
-  'server-retire-failed':
-    'Some server processes cannot be killed, usually because they wait for a disk (state D). The worker keeps the votes until they are gone. Restart the host.',
-  'server-started': null,
-  'server-start-failed':
-    'Correct what the error names. The server log has more. See [A node does not come back](troubleshooting.md#a-node-does-not-come-back).',
-  'limits-raised':
-    'Give every node these values with `pgkeeper set`. That also removes the raised values from `postgresql.auto.conf`.',
-  'gate-missing':
-    'The node runs without the commit gate. Install the module, run `pgkeeper set shared_preload_libraries=LIST` with pg_keeper in the list, and then `pgkeeper restart --pending`.',
-  'server-refuses':
-    "Free disk space or connections, or correct the role's password. Until then the worker cannot manage this server.",
-  'server-back': null,
-  'master-suspected':
-    "Nothing, if `master-back` or an election follows. If it repeats, check the master's load and the network.",
-  'master-crashed':
-    "An election follows unless another node still reaches the master. Read the master's server log for the cause.",
-  'master-seen-by-peer': 'If it repeats, check the network between this node and the master.',
-  'master-back': null,
-  'master-without-lease':
-    "Start the master's worker, or let it reach a majority. See [A master without its lease](failures.md#a-master-without-its-lease).",
-  'master-lease-back': null,
-  'election-started': null,
-  'election-first': null,
-  'election-waits': null,
-  'election-aborted':
-    'If it says "priority 0 here" and there is no master: see [There is no master](troubleshooting.md#there-is-no-master).',
-  'no-majority':
-    'Bring servers back: see [no majority](troubleshooting.md#there-is-no-master-and-no-majority).',
-  'votes-held': null,
-  'votes-refused':
-    'This is normal for a moment. If it continues, see [There is no master](troubleshooting.md#there-is-no-master).',
-  'vote-lock-freed': "Give that application's advisory lock another key than the system identifier.",
-  'operator-failover':
-    'Never start the lost servers with their old data where they cannot reach the new master: they could elect a second one. See [forced failover](nodes.md#when-a-majority-is-gone-for-good).',
-  'peer-ahead': null,
-  'nodes-frozen': null,
-  'election-blocked':
-    'Bring back a server that the message waits for. `pgkeeper explain` shows the choices. See [It says blocked](troubleshooting.md#it-says-blocked).',
-  'election-left-behind':
-    "Synchronous replication is off, and this standby was away for a long time. Bring the master's server back.",
-  'election-stale':
-    "Its data [may lack acknowledged commits](nodes.md#if-the-master-is-lost-during-a-copy). Bring the master's server back.",
-  'election-lagging':
-    "Bring the master's server back, or give up the WAL that only it has with `pgkeeper failover`. See [the limit on the loss](durability.md#a-limit-on-the-loss-without-synchronous-replication).",
-  'election-outwaits': 'Wait. Synchronous replication is off, or a loss was accepted.',
-  'election-rivals':
-    'Wait. Synchronous replication is off, and a candidate was lost in the middle of its election.',
-  'fencing-command-failed': 'Fix the command. The worker retries it.',
-  'command-done': null,
-  'command-failed':
-    'Fix the command. Only `role_command` is [retried](settings.md#role_command). The failure has no other effect.',
-  promoting: null,
-  promoted: null,
-  'epoch-established': null,
-  'master-ready': null,
-  'no-transaction-ids':
-    '`pgkeeper status` prints [the steps](troubleshooting.md#no-transaction-ids-are-left). The node then becomes master by itself.',
-  'promotion-failed': 'Read the log of the server. Another node takes over.',
-  'promotion-void': 'Nothing: it rejoins by itself.',
-  'lease-kept': null,
-  'lease-lapsed':
-    'Check the other voters and the network of this host, and find out whether its worker hung. With `worker_grace`, the master [can stay meanwhile](failures.md#a-master-without-its-lease).',
-  'claim-failed': 'Nothing, if another node is master. Otherwise check the network.',
-  'master-behind':
-    'Nothing, if a standby takes over. Otherwise run `pgkeeper explain`. See [Restoring a master](failures.md#a-master-restored-from-a-backup).',
-  'master-behind-seen': "Start that master's worker, which will fence it, or stop that server.",
-  'wal-differs':
-    "Start the master's worker. If that does not log `master-behind`, [choose which data to keep](failures.md#if-the-restored-master-stays).",
-  'newer-master': null,
-  'under-notice':
-    'Nothing, if this worker was just restarted. Otherwise it hung or was cut off for about half of `lease_ttl` or more: check the load and the network of this host.',
-  outvoted: null,
-  'rejoin-waits':
-    'Bring the other servers back. This node rejoins anyway when they have been silent for T, or after 60 s if another node is rejoining.',
-  'rejoin-started': null,
-  'not-streaming':
+  ],
+  'disk-full': [
+    'A disk that PostgreSQL uses is full.',
+    '[Free up space](troubleshooting.md#disk-and-wal), but never delete files from `pg_wal`.',
+  ],
+  'slot-given-up': [
+    'The disk was nearly full, so the worker released the WAL that a replication slot was keeping.',
+    '[Free up space](nodes.md#when-the-disk-runs-short). A standby that used the slot may need a fresh copy of the data.',
+  ],
+  'wal-room-short': [
+    'The disk that holds the WAL is nearly full, and the worker cannot free any space.',
+    'Run `pgkeeper status` at once, and apply the fix that it shows.',
+  ],
+  'server-retired': [
+    'The worker has stopped the former master, which can now restart only as a standby.',
+    null,
+  ],
+  'server-retire-failed': [
+    'The worker cannot kill some processes of the former master, usually because they wait for a disk (state D).',
+    'Restart the host. The worker keeps its votes until those processes are gone, which blocks an election.',
+  ],
+  'server-started': ['The worker restarted PostgreSQL as a standby.', null],
+  'server-start-failed': [
+    'The worker could not start PostgreSQL, and will try again.',
+    'Correct the error shown in the message or the PostgreSQL log. See [A node does not come back](troubleshooting.md#a-node-does-not-come-back).',
+  ],
+  'limits-raised': [
+    'The worker raised limits such as `max_connections` in `postgresql.auto.conf`, because a standby cannot start with lower limits than its master.',
+    'Give every node the same values with `pgkeeper set`, which also removes the raised values.',
+  ],
+  'gate-missing': [
+    'The server module `pg_keeper.so` is not installed, so the worker removed it from `shared_preload_libraries` to let PostgreSQL start.',
+    'Install the module. Add `pg_keeper` to `shared_preload_libraries` with `pgkeeper set`, and run `pgkeeper restart --pending`.',
+  ],
+  'server-refuses': [
+    "PostgreSQL runs but refuses the worker's connections, so the worker cannot manage it.",
+    'Depending on the error, free disk space, free connections, or correct the password.',
+  ],
+  'server-back': ['The local PostgreSQL server answers again.', null],
+  'master-suspected': [
+    'The master has stopped answering this standby, which now asks the other nodes about it.',
+    "If this happens often, check the master's load and the network.",
+  ],
+  'master-crashed': [
+    'The master dropped its connections and refuses new ones. An election follows, unless another node still reaches the master.',
+    "Read the master's PostgreSQL log to find the cause.",
+  ],
+  'master-seen-by-peer': [
+    'Another node still reaches the master, so there is no failover.',
+    'If this repeats, check the network between this node and the master.',
+  ],
+  'master-back': ['The master answers again.', null],
+  'master-without-lease': [
+    "The master's worker is down or cannot reach a majority. For now, the master still accepts commits that its standbys confirm.",
+    "Start the master's worker, or repair its network. See [A master without its lease](failures.md#a-master-without-its-lease).",
+  ],
+  'master-lease-back': ['The master has the votes of a majority again.', null],
+  'election-started': ['No node can reach the master, so this standby starts an election.', null],
+  'election-first': ['This standby is the best candidate to become master.', null],
+  'election-waits': ['This standby waits to let a better candidate go first.', null],
+  'election-aborted': [
+    'This standby stopped its election.',
+    'If the message says "priority 0 here" and no master is elected, see [There is no master](troubleshooting.md#there-is-no-master).',
+  ],
+  'no-majority': [
+    'Too few nodes and witnesses are reachable to elect a master.',
+    'Start the missing servers, or repair the network. See [no majority](troubleshooting.md#there-is-no-master-and-no-majority).',
+  ],
+  'votes-held': ['This node has won the votes of a majority.', null],
+  'votes-refused': [
+    'This standby got too few votes to become master, and will try again.',
+    'A few of these messages are normal. If they continue, see [There is no master](troubleshooting.md#there-is-no-master).',
+  ],
+  'vote-lock-freed': [
+    'An application used the advisory lock that pgkeeper uses for votes, so the worker ended that session.',
+    "Change the application's lock key: the key must differ from the cluster's system identifier.",
+  ],
+  'operator-failover': [
+    'An operator promoted a standby with `pgkeeper failover`.',
+    'Never start the lost servers with their old data unless they can reach the new master. Otherwise they could [elect a second master](nodes.md#when-a-majority-is-gone-for-good).',
+  ],
+  'peer-ahead': ['Another standby has more WAL than this candidate.', null],
+  'nodes-frozen': ['The other standbys now replicate from this candidate instead of the old master.', null],
+  'election-blocked': [
+    'No standby is promoted, because acknowledged commits may exist only on servers that are down.',
+    'Start one of the servers that the message waits for. `pgkeeper explain` shows [your other choices](troubleshooting.md#it-says-blocked).',
+  ],
+  'election-left-behind': [
+    'This standby is not promoted, because it was away for a long time while synchronous replication was off.',
+    "Bring the master's server back.",
+  ],
+  'election-stale': [
+    'This standby is not promoted, because it [has not caught up](nodes.md#if-the-master-is-lost-during-a-copy) since a rewind or copy.',
+    "Bring the master's server back.",
+  ],
+  'election-lagging': [
+    'This standby is not promoted, because it may be further behind than [`max_failover_lag`](durability.md#a-limit-on-the-loss-without-synchronous-replication) allows.',
+    "Bring the master's server back, or accept the loss with `pgkeeper failover`.",
+  ],
+  'election-outwaits': [
+    'The promotion waits until the old master must have stopped accepting commits. This wait is needed without synchronous replication, or when you accepted data loss.',
+    null,
+  ],
+  'election-rivals': [
+    'The promotion waits, because a standby that disappeared during its own election may have been promoted. This happens only without synchronous replication.',
+    null,
+  ],
+  'fencing-command-failed': [
+    'Your `fencing_command` failed, so this standby is not promoted.',
+    'Fix the command. The worker keeps retrying it.',
+  ],
+  'command-done': ['One of your hook commands ran successfully.', null],
+  'command-failed': [
+    'One of your hook commands failed. The cluster is not affected.',
+    'Fix the command. The worker retries only [`role_command`](settings.md#role_command).',
+  ],
+  promoting: ['The worker is promoting this standby.', null],
+  promoted: ['PostgreSQL has finished the promotion.', null],
+  'epoch-established': ['A majority has recorded that this node is the new master.', null],
+  'master-ready': ['This node is now the master, and accepts writes.', null],
+  'no-transaction-ids': [
+    'This node cannot become master, because PostgreSQL has run out of transaction IDs.',
+    'Follow [the steps](troubleshooting.md#no-transaction-ids-are-left) that `pgkeeper status` prints. The node then becomes master automatically.',
+  ],
+  'promotion-failed': [
+    'The promotion of this standby did not finish, so another standby takes over.',
+    'Read the PostgreSQL log to find the cause.',
+  ],
+  'promotion-void': [
+    "This node's promotion was cancelled, because another node became master first.",
+    'The node rejoins as a standby automatically.',
+  ],
+  'lease-kept': ['This node won the votes of a majority again, and stays master.', null],
+  'lease-lapsed': [
+    'The master could not renew the votes of a majority in time, so its lease expired.',
+    "Check the other nodes and the network, and whether the master's worker hung. [`worker_grace`](failures.md#a-master-without-its-lease) lets a master survive short gaps.",
+  ],
+  'claim-failed': [
+    'This server accepted writes but could not win a majority of the votes, so the worker stops it.',
+    'If no other node has become master, check the network.',
+  ],
+  'master-behind': [
+    'A standby has WAL that the master lacks, so the master was [restored](failures.md#a-master-restored-from-a-backup) or lost writes. The worker stops the master, and the commits made since its restart are lost.',
+    'If no standby takes over, run `pgkeeper explain`.',
+  ],
+  'master-behind-seen': [
+    'This standby does not stream, because the master has less WAL than the standby.',
+    "Stop the master, or start the master's worker, which will stop it.",
+  ],
+  'wal-differs': [
+    'A standby has replayed WAL that the master lacks, so it cannot follow the master.',
+    "Start the master's worker. If the worker does not log `master-behind`, [choose which data to keep](failures.md#if-the-restored-master-stays).",
+  ],
+  'newer-master': ['This node has learned that another node was elected master.', null],
+  'under-notice': [
+    "Another node found the master's worker unresponsive, and is waiting to replace the master.",
+    "Unless you just restarted the worker, check the load and the network of the master's host.",
+  ],
+  outvoted: ['An election took place without this master, so another node may be master now.', null],
+  'rejoin-waits': [
+    'This node delays its rejoin, because the cluster would have no majority meanwhile.',
+    'Start the other servers. The node rejoins anyway after the failover timeout, or after 60 seconds if another node is rejoining.',
+  ],
+  'rejoin-started': ['The worker has started to bring this server back as a standby.', null],
+  'not-streaming': [
+    'A standby is not receiving WAL from the master.',
     'Run `pgkeeper status`, and correct the error that it shows. See [A node does not come back](troubleshooting.md#a-node-does-not-come-back).',
-  rejoined: null,
-  'wal-set-aside': 'To inspect it, see [what only an old master had](nodes.md#what-only-an-old-master-had).',
-  'wal-thrown-away':
-    'Make the parent of the data directory writable for its owner, or raise `pg_keeper.lost_wal_limit` with `pgkeeper set`.',
-  'wal-archived': null,
-  'archive-gap':
-    'The worker takes a backup at once if it has a `backup_command`. Otherwise take one. See [A gap in the archive](wal-archive.md#a-gap-in-the-archive).',
-  'backup-failed':
-    'Correct what the error names. See [Scheduled backups](backup-schedule.md#scheduled-backups).',
-  'backup-overdue':
-    'Look for failed runs in `pgkeeper.backups`, or in the log of your own backup job. See [Watch the backups](backup-schedule.md#watch-the-backups).',
-  'backup-lost':
-    'Stop the job or the rule of the storage that deletes backups. If your own scheduler takes them, start a full one.',
-  'backup-damaged':
-    "The master's disk has damaged pages. Act while a standby and an older backup are sound: see [Damaged pages](restore-tests.md#damaged-pages).",
-  'restore-test-failed':
-    'Correct what the error names, and run `pgkeeper restore test` on that node. See [Test the backups](restore-tests.md).',
-  'restore-test-overdue':
-    'Look for interrupted runs in `pgkeeper.restore_tests`. See [Test the backups](restore-tests.md).',
-  'clone-command-failed':
-    'The node comes back by pg_basebackup. Repair `clone_command`, or take [a new backup](copy-a-node.md#new-nodes-from-a-backup).',
-  'logical-slot-lost':
-    'Create the slot on the master, and resynchronize its consumer. See [When a slot is lost](logical-replication.md#when-a-slot-is-lost).',
-  'user-slot-lost':
-    'Create the slot on the master if its consumer still needs it. See [Your physical slots](change-of-master.md#your-physical-slots).',
-  'logical-slot-left': "On that standby, run `SELECT pg_drop_replication_slot('NAME')` for each.",
-  'rejoin-refused':
-    'Install a pgkeeper that knows [this version](limits.md#an-unknown-major-version), and restart the worker.',
-  'rejoin-failed':
-    'Fix what the message names. The worker tries again. A node whose rewind or copy has begun [is not promoted until it has caught up](nodes.md#if-the-master-is-lost-during-a-copy).',
-  'sync-setting-lost':
-    'Nothing, if synchronous replication is to stay on. To turn it off, run `pgkeeper set synchronous_standby_names=`.',
-  'sync-wish': null,
-  'sync-wish-unknown':
-    'This is expected for barman or pg_receivewal. Otherwise correct the names: synchronous replication is off until then.',
-  'sync-wish-refused': 'Correct `synchronous_standby_names`. Until then the old value stays in force.',
-  'sync-change': null,
-  'sync-changed': null,
-  'sync-change-abandoned':
-    'Nothing, if it happens once: commits were held for 3 s at most, and the worker tries again after 5 s. If it repeats, look for a standby that streams but does not flush, or end the session that the message names.',
-  'went-async': 'Bring a standby back.',
-  'back-to-sync': null,
-  'commits-wait':
-    'Bring a standby back. With `sync_mode = auto` commits go on, but only the master has them. See [strict mode](durability.md#strict-mode).',
-  'commits-resumed': null,
-  'strict-without-sync': 'Configure synchronous replication, or run `pgkeeper set pg_keeper.sync_mode=auto`.',
-  'one-zone': "The loss of the master's [zone](zones.md) would lose commits. `pgkeeper check` names the fix.",
-  'two-zones': null,
-  'zone-wait':
-    'Bring back a standby in another zone. With `zone_mode = auto` commits go on, but only one zone has them. See [strict mode](zones.md#strict-mode).',
-  'standby-behind': 'Check the disk and the network of that standby.',
-  'standby-caught-up': null,
-  'name-disputed': 'Stop the other server, or give it [a name of its own](failures.md#a-copy-of-a-standby).',
-  'name-restored': null,
-  'slot-freed': 'If that address is another server, stop it or remove its `primary_slot_name`.',
-  'stream-stalled':
-    'If it recurs, look for a firewall that [forgets connections](failures.md#a-dead-replication-connection).',
-  'voter-added': null,
-  'voter-removed': null,
-  'node-following': null,
-  'node-lost': 'Check its server and the network.',
-  'cannot-connect':
-    'Fix what the message names: a password, a certificate, pg_hba.conf or the conninfo. `pgkeeper check` tests every connection.',
-  'login-fails':
-    'Fix what the message names, while the open sessions still work. See [trial logins](connections.md#trial-logins-and-end-dates).',
-  'failover-at-risk':
-    'Correct it as `pgkeeper check` says. [`health`](sql.md#health-and-the-next-master) shows whether a failover would still work.',
-  'failover-risk-ended': null,
-  'login-works': null,
-  'expires-soon': 'Renew it, and reload the server.',
-  'expiry-ended': null,
-  'address-changed':
-    'Nothing. It follows [`pgkeeper set-address`](planned-work.md#new-addresses-without-a-master).',
-  'node-back': null,
-  'leftover-held': 'Start the worker of that server.',
-  'next-master': null,
-  'two-nodes':
-    'Add a third node or a [witness](nodes.md#witnesses). If one of the two is lost, [remove](nodes.md#removing-a-node) it first.',
-  'foreign-server':
-    'If the conninfo of that node leads to another server, correct the address. If the server was renamed, give it its old `pg_keeper.node_name` back and reload.',
-  'witness-changed': '[Replace the witness](nodes.md#replace-a-witness).',
-  'master-left':
-    'Start the worker again: see [Longer work on a host](planned-work.md#longer-work-on-a-host).',
-  'commits-left-behind':
-    "Save those commits before this node joins again. See [The way back](zones.md#the-way-back). The count includes pgkeeper's own commits.",
-  'replica-took-over':
-    'Choose the site that stays, and stop the other one. See [When both sites run](zones.md#when-both-sites-run).',
-  'removed-master-runs':
-    'Choose the site that stays, and stop the other one. See [When both sites run](zones.md#when-both-sites-run).',
-  'site-replaced':
-    'Keep the clients at the second site. See [When the first site comes back](zones.md#when-the-first-site-comes-back).',
-  removed:
-    'If the node was removed, stop its worker and [reset its settings](nodes.md#removing-a-node). If a privilege is missing, run `deploy/grants.sql` on the master.',
-  'switchover-started': null,
-  'target-warmed': null,
-  'target-not-warmed': null,
-  'switchover-refused': '`pgkeeper switchover --dry-run` shows every check.',
-  'switchover-failed':
-    'There is still one master: `pgkeeper status` shows it. Fix what the message names, and repeat the switchover.',
-  'switchover-done': null,
-  'handing-over': null,
-  'handover-stopped': null,
-  'handed-over': null,
-  'handover-broken-off': 'Nothing: the old master stays master. `switchover-failed` has the details.',
-  'handover-not-resumed':
-    'The server is fenced, and an election follows. If a supervisor started it during the switchover, configure the supervisor to restart it only after a failure.',
-  'pools-paused': null,
-  'pools-resumed': null,
-  'pools-resume-failed':
-    "Clients may still wait. Correct what the error names, or run `RESUME` in PgBouncer's admin console. See [PgBouncer](pgbouncer.md#when-something-goes-wrong).",
-  'pools-paused-too-long':
-    'Run `pgkeeper explain`. See [There is no master](troubleshooting.md#there-is-no-master).',
-  'handover-received': null,
-  'cluster-paused': 'Run `pgkeeper resume` when the work is done.',
-  'cluster-resumed': null,
-  'pause-overruled':
-    'When there is a master again, see in `pgkeeper status` whether the cluster is still paused.',
-  'lease-lapsed-paused': 'Check the other voters: see [Pause](planned-work.md#pause).',
-  'server-left-alone': 'Start the server when your work on it is done, or end the maintenance or the pause.',
-  'crash-recovery':
-    'The server log names the process and its statement. After signal 9, look for a lack of memory in the kernel log.',
-  'failed-over': '`pgkeeper history` shows the steps. The old master returns as a standby by itself.',
-  'cluster-whole': null,
-  'finding-lasts':
-    'Do what the message says. `pgkeeper help` explains the code in `PGKEEPER_FINDING`. See [Pages](monitoring.md#pages).',
-  'finding-ended': null,
-  'test-page': null,
+  ],
+  rejoined: ['This server is a standby again.', null],
+  'wal-set-aside': [
+    'A former master had WAL that no other node received. The worker saved that WAL before the rejoin.',
+    'You can [inspect the saved WAL](nodes.md#what-only-an-old-master-had).',
+  ],
+  'wal-thrown-away': [
+    'A former master had WAL that no other node received, and the worker could not save that WAL.',
+    "For next time, let PostgreSQL's user write to the data directory's parent, or raise `pg_keeper.lost_wal_limit`.",
+  ],
+  'wal-archived': ['The worker archived WAL segments that were missing from the archive.', null],
+  'archive-gap': [
+    'The WAL archive may have [a gap](wal-archive.md#a-gap-in-the-archive). Point-in-time recovery cannot get past a gap.',
+    'Take a new backup. If `backup_command` is set, the worker does so automatically.',
+  ],
+  'backup-failed': [
+    'A [scheduled backup](backup-schedule.md#scheduled-backups) failed, and will be retried.',
+    'Correct the error shown in the message.',
+  ],
+  'backup-overdue': [
+    'No backup has succeeded within the [expected time](backup-schedule.md#watch-the-backups).',
+    'Look for failed runs in the table `pgkeeper.backups`, or in the log of your own backup job.',
+  ],
+  'backup-lost': [
+    'Files that the newest backup depends on have disappeared from the repository. pgkeeper requests a full backup.',
+    'Stop whatever deletes files there. If you schedule backups yourself, take a full backup.',
+  ],
+  'backup-damaged': [
+    "The backup tool found damaged pages in the master's data.",
+    'Follow [Damaged pages](restore-tests.md#damaged-pages) soon, while a standby and an older backup are still intact.',
+  ],
+  'restore-test-failed': [
+    'A scheduled [restore test](restore-tests.md) failed, so your backups may be unusable.',
+    'Correct the error shown in the message, and run `pgkeeper restore test` on that node.',
+  ],
+  'restore-test-overdue': [
+    'A scheduled [restore test](restore-tests.md) is overdue.',
+    'Look for interrupted runs in the table `pgkeeper.restore_tests`.',
+  ],
+  'clone-command-failed': [
+    '`clone_command` could not restore a backup, so the worker copies the master with `pg_basebackup` instead.',
+    'Repair `clone_command`, or take [a new backup](copy-a-node.md#new-nodes-from-a-backup).',
+  ],
+  'logical-slot-lost': [
+    'A logical replication slot [was lost](logical-replication.md#when-a-slot-is-lost) when the master changed.',
+    'Create the slot on the new master, and resynchronize its consumer.',
+  ],
+  'user-slot-lost': [
+    'One of [your physical replication slots](change-of-master.md#your-physical-slots) was lost when the master changed.',
+    'If you still need the slot, create it on the new master.',
+  ],
+  'logical-slot-left': [
+    'A standby has logical slots that the master lacks. These slots keep WAL until you drop them.',
+    "On that standby, run `SELECT pg_drop_replication_slot('NAME')` for each slot.",
+  ],
+  'rejoin-refused': [
+    'The worker does not rewind or copy this server, because pgkeeper does not know its [PostgreSQL version](limits.md#an-unknown-major-version).',
+    'Upgrade pgkeeper, and restart the worker.',
+  ],
+  'rejoin-failed': [
+    'The worker could not bring this server back as a standby, and will try again.',
+    'Correct the error shown in the message. A node whose rewind or copy has begun [cannot be promoted](nodes.md#if-the-master-is-lost-during-a-copy) until it has caught up.',
+  ],
+  'sync-wish': ['The worker has read the `synchronous_standby_names` that you configured.', null],
+  'sync-setting-lost': [
+    '`synchronous_standby_names` disappeared from `postgresql.auto.conf`, so the worker set it again.',
+    'To turn synchronous replication off, run `pgkeeper set synchronous_standby_names=`.',
+  ],
+  'sync-wish-unknown': [
+    '`synchronous_standby_names` lists no registered node, so a failover can lose commits.',
+    'Correct the names, unless you meant to list only Barman or `pg_receivewal`.',
+  ],
+  'sync-wish-refused': [
+    'The worker rejected your new `synchronous_standby_names`, and keeps the old value.',
+    'Correct the setting as the message says.',
+  ],
+  'sync-change': ['The worker is changing which standbys are synchronous.', null],
+  'sync-changed': ['The change of the synchronous standbys is complete.', null],
+  'sync-change-abandoned': [
+    'The worker gave up changing the synchronous standbys, and retries after 5 seconds. Commits waited for at most 3 seconds.',
+    'If this repeats, look for a standby that does not flush its WAL, or end the session shown in the message.',
+  ],
+  'went-async': [
+    'No synchronous standby is available, so new commits are stored only on the master.',
+    'Start a standby, or repair its replication. `pgkeeper status` shows what is wrong.',
+  ],
+  'back-to-sync': ['Synchronous replication works again.', null],
+  'commits-wait': [
+    'Commits hang, for example because no standby is available in [strict mode](durability.md#strict-mode).',
+    'Bring a standby back. To accept commits that only the master stores, run `pgkeeper set pg_keeper.sync_mode=auto`.',
+  ],
+  'commits-resumed': ['Commits no longer wait for a missing standby.', null],
+  'strict-without-sync': [
+    '`sync_mode = strict` has no effect, because synchronous replication is off.',
+    'Configure synchronous replication, or run `pgkeeper set pg_keeper.sync_mode=auto`.',
+  ],
+  'one-zone': [
+    "Commits do not wait for a standby in another [zone](zones.md), so losing the master's zone can lose commits.",
+    seeCheck,
+  ],
+  'two-zones': ['Every commit is stored in two zones.', null],
+  'zone-wait': [
+    'Commits hang, because [`zone_mode = strict`](zones.md#strict-mode) needs a standby in another zone and none is available.',
+    'Bring such a standby back. To accept commits in one zone only, run `pgkeeper set pg_keeper.zone_mode=auto`.',
+  ],
+  'standby-behind': [
+    'A synchronous standby stays at least 16 MB behind, which can slow down commits.',
+    'Check the disk and the network of that standby.',
+  ],
+  'standby-caught-up': ['A standby has caught up, and can be synchronous again.', null],
+  'name-disputed': [
+    'Another server replicates under the name of a node, so that node cannot be a synchronous standby.',
+    'Stop the other server, or give it [its own name](failures.md#a-copy-of-a-standby).',
+  ],
+  'name-restored': ["The other server has stopped replicating under this node's name.", null],
+  'slot-freed': [
+    "An unknown server was using a node's replication slot, so the worker disconnected it.",
+    'Stop that server, or clear its `primary_slot_name`.',
+  ],
+  'stream-stalled': [
+    'Replication was stuck although both servers answer, so the worker made the standby reconnect.',
+    'If this repeats, look for a firewall that [drops connections](failures.md#a-dead-replication-connection).',
+  ],
+  'voter-added': ['A node or witness now takes part in elections.', null],
+  'voter-removed': ['A node or witness no longer takes part in elections.', null],
+  'node-following': ['A standby has started to follow this master.', null],
+  'node-lost': [
+    'A node or witness does not answer.',
+    'Check that its server is running, and check the network.',
+  ],
+  'cannot-connect': [
+    'The worker cannot connect to another node or witness.',
+    'Correct the password, certificate, `pg_hba.conf` or address, as the error says. `pgkeeper check` tests every connection.',
+  ],
+  'login-fails': [
+    "A worker's [test login](connections.md#trial-logins-and-end-dates) failed. Open connections still work, but a failover may fail.",
+    'Correct the error shown in the message.',
+  ],
+  'failover-at-risk': [
+    'A standby has a fault that could make a failover fail.',
+    'Run `pgkeeper check` for the fix. The view [`pgkeeper.health`](sql.md#health-and-the-next-master) shows whether a failover would still work.',
+  ],
+  'failover-risk-ended': ["A standby's fault that endangered a failover is gone.", null],
+  'login-works': ["The worker's test login succeeds again.", null],
+  'expires-soon': [
+    'A certificate or password that the cluster uses expires soon.',
+    'Renew it before new connections start to fail. After you replace a certificate, reload PostgreSQL.',
+  ],
+  'expiry-ended': ['A certificate or password is no longer about to expire.', null],
+  'address-changed': [
+    'A new address from [`pgkeeper set-address`](planned-work.md#new-addresses-without-a-master) has been registered.',
+    null,
+  ],
+  'node-back': ['A node or witness answers again.', null],
+  'leftover-held': [
+    'A former master still accepted writes, so pgkeeper blocked its commits and ended its sessions.',
+    "Start the worker on the former master's host.",
+  ],
+  'next-master': ['The message says which standby would take over if the master failed.', null],
+  'two-nodes': [
+    'The cluster has two nodes and no witness, so a network split can result in two masters and lost data.',
+    'Add a third node or a [witness](nodes.md#witnesses). If one node is already lost, [remove that node](nodes.md#removing-a-node) first.',
+  ],
+  'foreign-server': [
+    "An unexpected server answers at a node's address, so pgkeeper ignores that node.",
+    "Correct the node's address. If you renamed the server, restore its old `pg_keeper.node_name` and reload.",
+  ],
+  'witness-changed': [
+    "An unexpected server answers at a witness's address, so the witness's vote does not count.",
+    '[Replace the witness](nodes.md#replace-a-witness).',
+  ],
+  'master-left': [
+    "The master's worker is stopping. If the worker stays down, a failover can follow.",
+    'Start the worker again, or see [Longer work on a host](planned-work.md#longer-work-on-a-host).',
+  ],
+  'commits-left-behind': [
+    "A removed node has commits that the current master lacks. The count includes pgkeeper's own commits.",
+    '[Save those commits](zones.md#the-way-back) before the node joins again.',
+  ],
+  'replica-took-over': [
+    'A read replica took over while the first site still runs, so both sites accept writes.',
+    '[Choose one site](zones.md#when-both-sites-run), and stop the other.',
+  ],
+  'removed-master-runs': [
+    'A node that was removed as lost is running as a master, so two masters may accept writes.',
+    '[Choose one site](zones.md#when-both-sites-run), and stop the other.',
+  ],
+  'site-replaced': [
+    'The second site took over while this site was down, so this node accepts no writes.',
+    'Keep your clients at the second site. See [When the first site comes back](zones.md#when-the-first-site-comes-back).',
+  ],
+  removed: [
+    "The worker cannot find its node in pgkeeper's tables, so it does not manage the server.",
+    'If you [removed the node](nodes.md#removing-a-node), stop its worker. If a privilege is missing, run `deploy/grants.sql` on the master.',
+  ],
+  'switchover-started': ['A switchover has started.', null],
+  'target-warmed': ['The standby has warmed its cache before the switchover.', null],
+  'target-not-warmed': ["The switchover continues, although the standby's cache may be cold.", null],
+  'switchover-refused': [
+    'A switchover was refused, because a safety check failed.',
+    'Run `pgkeeper switchover --dry-run` to see every check.',
+  ],
+  'switchover-failed': [
+    'A switchover failed.',
+    'Run `pgkeeper status` to see which node is master. Correct the error shown in the message, and try again.',
+  ],
+  'switchover-done': ['The switchover is complete.', null],
+  'handing-over': ['The master is shutting down cleanly for a switchover.', null],
+  'handover-stopped': ['The old master has shut down for a switchover.', null],
+  'handed-over': ['The chosen standby has received all WAL from the old master.', null],
+  'handover-broken-off': [
+    'A switchover was aborted, and the old master restarts as master.',
+    'The event `switchover-failed` has the details.',
+  ],
+  'handover-not-resumed': [
+    'The old master could not be restarted after an aborted switchover, so an election follows.',
+    'If a service manager started PostgreSQL during the switchover, configure it to restart PostgreSQL only after failures.',
+  ],
+  'pools-paused': ['PgBouncer was paused for a switchover, so clients wait.', null],
+  'pools-resumed': ['PgBouncer was resumed.', null],
+  'pools-resume-failed': [
+    'The worker could not resume [PgBouncer](pgbouncer.md#when-something-goes-wrong), so clients may still be waiting.',
+    "Correct the error shown in the message, or run `RESUME` in PgBouncer's admin console.",
+  ],
+  'pools-paused-too-long': [
+    'No new master appeared while PgBouncer was paused, so the worker resumes PgBouncer.',
+    'Run `pgkeeper explain` to see why [there is no master](troubleshooting.md#there-is-no-master).',
+  ],
+  'handover-received': ['This standby was chosen for a switchover, and starts its election.', null],
+  'cluster-paused': [
+    'The cluster is paused, so there is no automatic failover.',
+    'Run `pgkeeper resume` when your work is done.',
+  ],
+  'cluster-resumed': ['The pause has ended, and automatic failover is on again.', null],
+  'pause-overruled': [
+    'The master failed during a pause, and an operator allowed this standby to take over.',
+    'Afterwards, check in `pgkeeper status` whether the cluster is still paused.',
+  ],
+  'lease-lapsed-paused': [
+    'The master lost its majority during a [pause](planned-work.md#pause). It stays master, because a paused cluster promotes no standby.',
+    'Check the other nodes and witnesses.',
+  ],
+  'server-left-alone': [
+    'PostgreSQL is down, and the worker does not start it during maintenance or a pause.',
+    'When your work is done, start the server, or end the maintenance or pause.',
+  ],
+  'crash-recovery': [
+    'A PostgreSQL process crashed, so the server ended all sessions and ran crash recovery.',
+    'The PostgreSQL log shows the process and its statement. After signal 9, check the kernel log for a lack of memory.',
+  ],
+  'failed-over': [
+    'A failover has finished: a standby is the new master.',
+    'The old master rejoins as a standby automatically. `pgkeeper history` shows the details.',
+  ],
+  'cluster-whole': ['The cluster is healthy again after a fault.', null],
+  'finding-lasts': [
+    'A problem or warning has lasted long enough to send [an alert](monitoring.md#pages).',
+    "Apply the fix in the message. Your `event_command` gets the finding's own code in `PGKEEPER_FINDING`.",
+  ],
+  'finding-ended': ['A problem or warning that caused an alert has ended.', null],
+  'test-page': ['Somebody sent a test alert with `pgkeeper test-page`.', null],
 };

@@ -1,4 +1,4 @@
-/** `pgkeeper help` for reason codes and settings. No server is needed. */
+/** `pgkeeper help` for reason codes, settings and terms. No server is needed. */
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { workerCodes } from '../../../src/cli/commands/reference/codes.js';
 import { nearestNames, topicHelp, topicNames } from '../../../src/cli/commands/reference/help-topics.js';
 import { isWarning } from '../../../src/core/model/reasons.js';
+import { glossary } from '../../../src/text/glossary.js';
 import { guardCodes } from '../../../src/text/other-codes.js';
 import { pgkeeper, program } from '../../support/command-line.js';
 import { failed } from '../../support/outcomes.js';
@@ -69,6 +70,23 @@ test('a command wins, and names its namesake', async () => {
   );
 });
 
+test('a term is found by its name and its aliases, in any case and as several words', async () => {
+  for (const { name, aliases } of glossary)
+    for (const word of [name, name.toUpperCase(), ...aliases])
+      assert.ok(helpOf(word).includes(`${name}: term\n`), word);
+  const { code, out } = await pgkeeper(['help', 'Commit', 'gate']);
+  assert.equal(code, 0);
+  assert.match(out, /^commit gate: term\n.*module inside PostgreSQL.*docs\/gate\.md\n$/s);
+  assert.match(helpOf('T'), /^failover timeout: term/);
+  failed(await pgkeeper(['help', 'commit', 'gat']), 2, /nearest names are:\n {2}commit-gate\n/);
+});
+
+test('a term follows the command, code or setting of the same name', async () => {
+  assert.match((await pgkeeper(['help', 'switchover'])).out, /^Usage: .*\nswitchover: term\n/s);
+  assert.match(helpOf('lease'), /^lease: finding\n.*\nlease: term\n/s);
+  assert.match(helpOf('gate'), /^pg_keeper\.gate: setting\n.*\ncommit gate: term\n/s);
+});
+
 test('an unknown word is a usage error with the nearest names', async () => {
   failed(await pgkeeper(['help', 'server-frozn']), 2, /nearest names are:\n {2}server-frozen\n/);
   assert.deepEqual(nearestNames('staus', ['status']), ['status']);
@@ -78,7 +96,7 @@ test('an unknown word is a usage error with the nearest names', async () => {
 });
 
 test('the bundles of the worker and the guard lack the advice', () => {
-  for (const table of ['reasonAdvice', 'guardCodes'])
+  for (const table of ['reasonAdvice', 'guardCodes', 'var glossary'])
     assert.deepEqual(
       ['main.js', 'guard-main.js', 'help-topics.js'].filter((name) => fromDist(name).includes(table)),
       ['help-topics.js'],

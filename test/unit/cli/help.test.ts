@@ -1,12 +1,14 @@
 /** The help, and the spellings that users of psql, Patroni and repmgr try first. No server is needed. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
-import type { Command } from 'commander';
+import { Command } from 'commander';
 import { parseSince } from '../../../src/cli/commands/events.js';
 import { nextSteps } from '../../../src/cli/commands/migrate.js';
 import { requestedTarget } from '../../../src/cli/commands/switchover/switchover.js';
 import { createProgram } from '../../../src/cli/program.js';
+import { examplesOf, exampleText } from '../../../src/text/command-examples.js';
 import { pgkeeper } from '../../support/command-line.js';
 
 const newProgram = () => createProgram(() => undefined);
@@ -72,6 +74,78 @@ test('the examples use only commands and flags that exist', async () => {
   assert.ok(examples.length >= 3);
   for (const [line, name = '', rest = ''] of examples)
     assert.deepEqual(commandNamed(name).parseOptions(rest.split(' ')).unknown, [], line);
+});
+
+/** The public commands, and each step of those that have steps. */
+function helpPages(): readonly string[] {
+  const program = newProgram();
+  return program
+    .createHelp()
+    .visibleCommands(program)
+    .flatMap((command) => {
+      const steps = command.registeredArguments.find((one) => one.name() === 'step')?.argChoices ?? [];
+      return [command.name(), ...steps.map((step) => `${command.name()} ${step}`)];
+    });
+}
+
+/** What `pgkeeper PAGE --help` prints. */
+function helpOf(page: string): string {
+  const [name = '', ...step] = page.split(' ');
+  const parts: string[] = [];
+  const command = commandNamed(name).configureOutput({ writeOut: (text) => parts.push(text) });
+  assert.throws(() => command.parse([...step, '--help'], { from: 'user' }), {
+    code: 'commander.helpDisplayed',
+  });
+  return parts.join('');
+}
+
+/** Parses with the command's real options and arguments, but without its hooks and its action. */
+function parse([name = '', ...rest]: readonly string[]): void {
+  const { options, registeredArguments } = commandNamed(name);
+  const copy = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
+  for (const option of options) copy.addOption(option);
+  for (const argument of registeredArguments) copy.addArgument(argument);
+  copy.parse(rest, { from: 'user' });
+}
+
+test('every command and step shows an example, within 80 columns', () => {
+  for (const page of helpPages()) {
+    const help = helpOf(page);
+    assert.ok(help.includes(`\nExamples:\n  # `) && help.includes(`\n  pgkeeper ${page}`), page);
+    assertFits(help);
+  }
+});
+
+test('every example is accepted by the options and arguments of its command', () => {
+  assert.throws(() => parse(['status', '--nonsense']));
+  assert.throws(() => parse(['rebuild']));
+  for (const page of helpPages()) {
+    const script = `pgkeeper() { printf '%s\\t' "$@"; echo; }\n${exampleText(page)}`;
+    const lines = execFileSync('sh', ['-c', script], { encoding: 'utf8' }).trimEnd().split('\t\n');
+    assert.equal(lines.length, examplesOf(page).length, page);
+    const help = helpOf(page).split('Examples:')[0] ?? '';
+    for (const words of lines.map((line) => line.split('\t'))) {
+      assert.doesNotThrow(() => parse(words), words.join(' '));
+      for (const flag of words.filter((word) => word.startsWith('--')))
+        assert.ok(help.includes(` ${flag} `), `${page} ${flag}`);
+    }
+  }
+});
+
+test('a step has its own help, with only its own options', async () => {
+  const now = await pgkeeper(['backup', 'now', '--help']);
+  assert.equal(now.code, 0);
+  assert.match(now.out, /^Usage: pgkeeper backup now \[options\]\n.*--full +take a full backup.*--host/s);
+  assert.doesNotMatch(now.out, /--repository|backup list/);
+  assert.deepEqual(await pgkeeper(['help', 'backup', 'now']), now);
+  assert.doesNotMatch(helpOf('backup setup'), /--full|--host/);
+  assert.match(helpOf('backup'), /--repository <place> +setup: .*--full +now: /s);
+  assert.equal((await pgkeeper(['help', 'backup', 'never'])).code, 2);
+});
+
+test('init and join group their options', () => {
+  for (const name of ['init', 'join'])
+    assert.match(commandNamed(name).helpInformation(), /^Options:\n.*^This node:\n.*^Move from Patroni:\n/ms);
 });
 
 test('-?, a bare -h and "help" show the same as --help', async () => {

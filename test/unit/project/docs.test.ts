@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
+import { glossaryPage } from '../../../src/cli/commands/reference/glossary-page.js';
 import { reasonPage } from '../../../src/cli/commands/reference/reason-page.js';
 import { isWarning, type ReasonCode, reasons } from '../../../src/core/model/reasons.js';
 import { definitions } from '../../../src/settings/settings.js';
@@ -50,22 +51,26 @@ function rowsOf(table: string): readonly (readonly string[])[] {
     );
 }
 
-test('reason-codes.md explains every reason code, in the sentence that is logged', () => {
-  const explained = rowsOf(part('docs/reason-codes.md', 'reasons')).map(([code = '', warning, sentence]) => [
-    code.replaceAll('`', ''),
-    warning,
-    sentence,
-  ]);
-  const known = (Object.keys(reasons) as ReasonCode[]).map((code) => [
-    code,
-    isWarning(code) ? 'W' : '',
-    reasons[code],
-  ]);
-  assert.deepEqual(explained, known);
+test('reason-codes.md explains every reason code, and lists the warnings apart', () => {
+  const sections = text('docs/reason-codes.md').split('\n## ');
+  const listed = (heading: string): readonly string[] =>
+    rowsOf(sections.find((one) => one.startsWith(heading)) ?? '').map(([code = '']) =>
+      code.replaceAll('`', ''),
+    );
+  const known = (Object.keys(reasons) as ReasonCode[]).sort();
+  assert.deepEqual(listed('Warnings in the log'), known.filter(isWarning));
+  assert.deepEqual(
+    listed('Informational messages'),
+    known.filter((code) => !isWarning(code)),
+  );
 });
 
 test('reason-codes.md is up to date', () => {
   assert.equal(text('docs/reason-codes.md'), reasonPage(), 'run node scripts/reason-page.mjs');
+});
+
+test('glossary.md is up to date', () => {
+  assert.equal(text('docs/glossary.md'), glossaryPage(), 'run node scripts/reason-page.mjs');
 });
 
 test('settings.md lists every setting with its default', () => {

@@ -14,26 +14,39 @@ import {
 } from '../../../text/other-codes.js';
 import { reasonAdvice } from '../../../text/reason-advice.js';
 
-export interface Code extends CodeText {
+/** Says where a code appears. */
+export type CodeKind =
+  | 'warning of a worker'
+  | 'message of a worker'
+  | 'message of the guard'
+  | 'event of the registry'
+  | 'event of a major upgrade'
+  | 'finding'
+  | 'reason in the history';
+
+export interface Code {
   readonly name: string;
-  /** Says where the code appears. */
-  readonly kind: string;
+  readonly kind: CodeKind;
+  readonly meaning: string;
+  readonly advice: string | null;
+  /** The sentence that a worker logs, with its placeholders. */
+  readonly message?: string;
 }
 
 export const workerCodes: readonly (Code & { readonly name: ReasonCode })[] = (
   Object.keys(reasons) as ReasonCode[]
-).map((name) => ({
-  name,
-  kind: isWarning(name) ? 'warning of a worker' : 'message of a worker',
-  meaning: reasons[name],
-  advice: reasonAdvice[name],
-}));
+).map((name) => {
+  const [meaning, advice] = reasonAdvice[name];
+  const kind = isWarning(name) ? 'warning of a worker' : 'message of a worker';
+  return { name, kind, meaning, advice, message: reasons[name] };
+});
 
-function codesOf(kind: string, table: CodeTable): readonly Code[] {
-  return Object.entries(table).map(([name, text]) => ({ name, kind, ...text }));
+function codesOf(kind: CodeKind, table: CodeTable): readonly Code[] {
+  return Object.entries(table).map(([name, [meaning, advice]]) => ({ name, kind, meaning, advice }));
 }
 
-export const otherCodes: readonly Code[] = [
+export const allCodes: readonly Code[] = [
+  ...workerCodes,
   ...codesOf('message of the guard', guardCodes),
   ...codesOf('event of the registry', registryCodes),
   ...codesOf('event of a major upgrade', upgradeCodes satisfies Record<UpgradeEventCode, CodeText>),

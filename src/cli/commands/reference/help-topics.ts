@@ -1,18 +1,21 @@
 /**
- * Finds the reason codes and settings that `pgkeeper help` explains. This is the entry of a separate bundle, because
+ * Finds the reason codes, settings and terms that `pgkeeper help` explains. This is the entry of a separate bundle, because
  * a worker keeps the whole main bundle in memory.
  */
 import { distance, inFile } from '../../../settings/misspellings.js';
 import { definitionOf, definitions } from '../../../settings/settings.js';
+import { glossary } from '../../../text/glossary.js';
 import { codeHelp } from './code-help.js';
-import { type Code, otherCodes, workerCodes } from './codes.js';
+import { allCodes as codes } from './codes.js';
 import { gateHelp, settingHelp } from './setting-help.js';
+import { termHelp } from './term-help.js';
+import { paragraph, withoutMarkdown } from './topic-layout.js';
 
-const codes: readonly Code[] = [...workerCodes, ...otherCodes];
 const maxSuggestions = 8;
 
 export const topicNames: readonly string[] = [
-  ...new Set([...codes, ...definitions].map(({ name }) => name)),
+  // A shell completes single words, and a hyphen counts as a space.
+  ...new Set([...codes, ...definitions, ...glossary].map(({ name }) => name.replaceAll(' ', '-'))),
   'gate',
 ];
 
@@ -27,22 +30,33 @@ function keyOf(word: string): string {
     .replace(/[- ]/g, '_');
 }
 
-/** Null if the word is neither a code nor a setting. */
+function termTexts(key: string): readonly string[] {
+  return glossary
+    .filter(({ name, aliases }) => [name, ...aliases].some((one) => keyOf(one) === key))
+    .map(termHelp);
+}
+
+/** Null if the word is no code, setting or term. A term follows a code or setting of the same name. */
 export function topicHelp(word: string): string | null {
   const key = keyOf(word);
-  if (key === 'gate') return gateHelp();
   const definition = definitionOf(key);
   const texts = codes.filter(({ name }) => keyOf(name) === key).map(codeHelp);
   if (definition !== undefined) texts.push(settingHelp(definition));
+  if (key === 'gate') texts.push(gateHelp());
+  texts.push(...termTexts(key));
   return texts.length === 0 ? null : texts.join('\n\n');
 }
 
-/** What follows the help of a command if a setting or a code has the same name. */
+/** What follows the help of a command if a setting, a code or a term has the same name. */
 export function namesakeNote(command: string): string | null {
   const setting = definitionOf(keyOf(command))?.name;
   if (setting !== undefined) return `${setting} is also a setting: see "pgkeeper help ${inFile(setting)}".`;
   const code = codes.find(({ name }) => name === command);
-  return code === undefined ? null : `${command} is also a ${code.kind}:\n  ${code.meaning}`;
+  const notes =
+    code === undefined
+      ? []
+      : [`${command} is also a ${code.kind}:\n${paragraph(withoutMarkdown(code.meaning))}`];
+  return [...notes, ...termTexts(keyOf(command))].join('\n\n') || null;
 }
 
 /** The names that contain the word or differ by a few typing errors, the nearest first. */

@@ -1,6 +1,7 @@
 /** `pgkeeper man`: the man page in roff. The build stores it as dist/pgkeeper.1. */
 import type { Command } from 'commander';
 import { exitCodes } from '../../../terminal/exit-codes.js';
+import { exampleText } from '../../../text/command-examples.js';
 import { type CommandOutline, type OptionOutline, outlineOf } from './outline.js';
 
 const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
@@ -59,11 +60,17 @@ function commandLines(command: CommandOutline, common: readonly OptionOutline[])
   const shared = command.options.filter((option) => common.some((other) => isSame(option, other)));
   return [
     `.SS "${roff(`pgkeeper ${command.name} ${command.usage}`)}"`,
-    roff(command.description),
+    roff(command.description).replaceAll('\n\n', '\n.PP\n'),
     ...command.arguments.flatMap(({ name, description }) => ['.TP', italic(name), roff(description)]),
     ...command.options.filter((option) => !shared.includes(option)).flatMap(optionLines),
     '.PP',
     `Common options: ${shared.map(({ flags }) => bold(flags[0] ?? '')).join(', ')}.`,
+    '.PP',
+    '.RS 2',
+    '.nf',
+    roff(exampleText(command.name)),
+    '.fi',
+    '.RE',
   ];
 }
 

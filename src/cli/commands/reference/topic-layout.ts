@@ -11,7 +11,7 @@ export function paragraph(text: string): string {
 /** The lines that define T, if the text uses it. */
 export function timeNote(text: string): readonly string[] {
   return /\bT\b/.test(text) && !text.includes('keepalive_count')
-    ? [paragraph('T is the failover time: keepalive_time x keepalive_count.')]
+    ? [paragraph('T is the failover timeout: keepalive_time x keepalive_count.')]
     : [];
 }
 
@@ -20,4 +20,17 @@ export function manualLines(pages: readonly string[]): readonly string[] {
   const folder =
     [shippedFile('docs'), '/usr/share/doc/pgkeeper/docs'].find((one) => existsSync(one)) ?? 'docs';
   return pages.length === 0 ? [] : ['', 'Manual:', ...pages.map((page) => `  ${folder}/${page}`)];
+}
+
+const link = /\[([^\]]+)\]\(([^)]+)\)/g;
+
+export function withoutMarkdown(text: string): string {
+  return text
+    .replace(/\b(see) \[[^\]]+\]\([^)]+\)/gi, '$1 the manual')
+    .replace(link, '$1')
+    .replaceAll('`', '"');
+}
+
+export function linkedPages(markdown: string): readonly string[] {
+  return [...markdown.matchAll(link)].map(([, , page = '']) => page);
 }
