@@ -1,4 +1,4 @@
-// `npm run image`: builds the container image from deploy/container/Containerfile. See docs/containers.md.
+// `npm run image`: builds the container image from deploy/container/Containerfile. See docs/image.md.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,5 +1,5 @@
 # Three pgkeeper nodes behind HAProxy, and a PgBouncer. Build the image with `npm run image`, then run `docker compose up`.
-# docs/containers.md lists the variables.
+# docs/compose-settings.md lists the variables.
 name: pgkeeper
 
 x-container: &container

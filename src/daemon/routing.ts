@@ -46,7 +46,7 @@ export class Routing {
     const reasons = {
       command: 'role_command is set',
       patroni: 'patroni_metrics is on, as after --from-patroni',
-      proxy: `${address} asks for /primary and not for /stepped-down; renew its file (docs/clients.md)`,
+      proxy: `${address} asks for /primary and not for /stepped-down; renew its file (docs/haproxy.md)`,
     };
     log(
       cause === null

@@ -17,7 +17,7 @@ const timeoutMs = 30_000;
 const missingStanza = 1;
 
 const waysOn =
-  'No empty cluster is created. Either restore the backup with --from-backup (with Compose, PGKEEPER_FROM_BACKUP as in docs/containers.md; in the Helm chart, restore.stanza with createCluster=true), or begin anew with a new stanza (in archive_command if you give one, else in PGBACKREST_STANZA; in the Helm chart, backup.stanza)';
+  'No empty cluster is created. Either restore the backup with --from-backup (with Compose, PGKEEPER_FROM_BACKUP as in docs/compose-backups.md; in the Helm chart, restore.stanza with createCluster=true), or begin anew with a new stanza (in archive_command if you give one, else in PGBACKREST_STANZA; in the Helm chart, backup.stanza)';
 
 /** The `info` command for the repository of archive_command. Null if that does not call pgBackRest. */
 export function infoCommandOf(settings: SettingValues): string | null {

@@ -158,7 +158,7 @@ export function verificationTask(run: Run, ended: AbortSignal): PeriodicTask {
     if (nodes.length < peers.length) throw new NotYet('not every node of --peers has joined');
     if ((await queryRows(local, 'select from pgkeeper.replica_info')).length > 0)
       throw new Error(
-        'the cluster has replicas, whose logins cannot be proven; change the conninfos by hand (docs/connections.md)',
+        'the cluster has replicas, whose logins cannot be proven; change the conninfos by hand (docs/tls.md)',
       );
     await proveLogins(local, nodes, caFile).catch((error: unknown) =>
       proof.show(null).then(() => Promise.reject(error)),

@@ -63,7 +63,7 @@ export const findingCodes: CodeTable = {
   ],
   'disk-low': [
     'A disk is low on space or inodes, or will be full within hours.',
-    '[Free up space](troubleshooting.md#disk-and-wal). The finding lists what uses the disk.',
+    '[Free up space](disk-full.md). The finding lists what uses the disk.',
   ],
   'no-session': ["A standby's worker is not connected to one of the other nodes or witnesses.", seeCheck],
   'no-worker': [
@@ -75,7 +75,7 @@ export const findingCodes: CodeTable = {
     'Wait until the node streams, or the witness answers.',
   ],
   'without-lease': [
-    "The master's worker is down or cannot reach a majority, but the master [still runs](failures.md#a-master-without-its-lease).",
+    "The master's worker is down or cannot reach a majority, but the master [still runs](losing-a-worker.md).",
     "Start the master's worker, or repair its network.",
   ],
   lease: ['The master has too few votes to stay master.', "Read the log of the master's worker."],
@@ -132,11 +132,11 @@ export const findingCodes: CodeTable = {
   ],
   'idle-zone-mode': ['`zone_mode = strict` is set, but has no effect.', seeStatus],
   replica: ['A read replica is down, or receives no WAL.', seeStatus],
-  overloaded: ['The master is [overloaded](failures.md#a-busy-master).', 'Reduce the load on the master.'],
-  disk: [
-    'A disk is full, or has stopped accepting writes.',
-    'See [Disk and WAL](troubleshooting.md#disk-and-wal).',
+  overloaded: [
+    'The master is [overloaded](failures.md#the-master-is-overloaded).',
+    'Reduce the load on the master.',
   ],
+  disk: ['A disk is full, or has stopped accepting writes.', 'See [A disk is full or hangs](disk-full.md).'],
   'gate-closed': [
     "pgkeeper's server module (the commit gate) rejects commits on the master.",
     "Read the log of the master's worker.",
@@ -159,7 +159,7 @@ export const findingCodes: CodeTable = {
   stopped: ["An administrator or a package upgrade stopped PostgreSQL's systemd unit.", 'Start that unit.'],
   'lost-settings': [
     "Lines that `pgkeeper init` or `pgkeeper join` wrote are missing from a server's configuration.",
-    '[Put back the lines](troubleshooting.md#a-part-was-removed) that `pgkeeper check` shows.',
+    '[Put back the lines](missing-files.md) that `pgkeeper check` shows.',
   ],
   'not-applied': ['`pgkeeper run` could not apply a setting or a file.', "Read that container's log."],
   'not-ready': ['A standby has a fault that could make a failover fail.', seeCheck],

@@ -10,14 +10,14 @@ export const seeCheck = 'Run `pgkeeper check` for the fix.';
 export const guardCodes = {
   'guard-ends-server': [
     "The master's worker did not renew the lease in time, so the guard kills PostgreSQL.",
-    'Find out whether the worker was stopped, hung or lost its majority. [`worker_grace`](failures.md#a-master-without-its-lease) gives the worker more time.',
+    'Find out whether the worker was stopped, hung or lost its majority. [`worker_grace`](losing-a-worker.md) gives the worker more time.',
   ],
   'guard-ended-server': [
     'The guard has killed PostgreSQL, which can now restart only as a standby.',
     'Make sure that the worker runs. The worker then restarts PostgreSQL.',
   ],
   'guard-spares-server': [
-    "The master's lease has expired, but PostgreSQL [may keep running](failures.md#a-master-without-its-lease) for a limited time.",
+    "The master's lease has expired, but PostgreSQL [may keep running](losing-a-worker.md) for a limited time.",
     "Start the master's worker, or repair its network.",
   ],
   'guard-fenced-server': [
@@ -60,7 +60,7 @@ export const upgradeCodes = {
   ],
   'upgrade-step-failed': [
     'A step of a major upgrade failed on one node.',
-    'See [An interrupted upgrade](troubleshooting.md#an-interrupted-upgrade).',
+    'See [A major upgrade was interrupted](upgrade-interrupted.md).',
   ],
   'upgrade-warning': [
     'A major upgrade found a fault, but continues.',
@@ -83,7 +83,7 @@ export const historyCodes = {
     "Check that host's disks and memory.",
   ],
   'unusable-server': [
-    '[Clients could not use](failures.md#a-master-that-serves-nobody) the old master, so the worker killed it.',
+    '[Clients could not use](failures.md#the-master-rejects-all-new-sessions) the old master, so the worker killed it.',
     'The event `server-unusable` shows the fault to repair.',
   ],
   'silent-master': [
@@ -92,7 +92,7 @@ export const historyCodes = {
   ],
   'silent-worker': [
     "The old master's worker hung or was not running, so the guard killed PostgreSQL.",
-    "Read that worker's log. [`worker_grace`](failures.md#a-master-without-its-lease) gives a worker more time.",
+    "Read that worker's log. [`worker_grace`](losing-a-worker.md) gives a worker more time.",
   ],
   'lost-lease': [
     "The old master's worker could not reach a majority in time.",

@@ -50,16 +50,16 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'server-overloaded': [
     'The master is overloaded. It still works, so there is no failover.',
-    'Reduce the load, or look for a lock that blocks new logins. See [A busy master](failures.md#a-busy-master).',
+    'Reduce the load, or look for a lock that blocks new logins. See [The master is overloaded](failures.md#the-master-is-overloaded).',
   ],
   'overload-ended': ['The master is no longer overloaded.', null],
   'renewal-late': [
     'The master renewed its lease late. A longer delay could cause a failover.',
-    'Find out what stalled the hosts or the network, or [raise the failover timeout](settings.md#changing-t).',
+    'Find out what stalled the hosts or the network, or [raise the failover timeout](settings.md#change-the-failover-timeout).',
   ],
   'server-unusable': [
     'The master runs, but clients cannot use it. The worker kills the server so that a standby takes over.',
-    'Repair [the fault](failures.md#a-master-that-serves-nobody) that the message reports.',
+    'Repair [the fault](failures.md#the-master-rejects-all-new-sessions) that the message reports.',
   ],
   'unusable-master-kept': [
     'Clients cannot use the master, but pgkeeper does not fail over. The message says why.',
@@ -67,15 +67,15 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'disk-stalled': [
     'A disk has stopped accepting writes.',
-    'Look for a frozen file system or a storage device that hangs. See [Disk and WAL](troubleshooting.md#disk-and-wal).',
+    'Look for a frozen file system or a storage device that hangs. See [A disk is full or hangs](disk-full.md).',
   ],
   'disk-full': [
     'A disk that PostgreSQL uses is full.',
-    '[Free up space](troubleshooting.md#disk-and-wal), but never delete files from `pg_wal`.',
+    '[Free up space](disk-full.md), but never delete files from `pg_wal`.',
   ],
   'slot-given-up': [
     'The disk was nearly full, so the worker released the WAL that a replication slot was keeping.',
-    '[Free up space](nodes.md#when-the-disk-runs-short). A standby that used the slot may need a fresh copy of the data.',
+    '[Free up space](slots.md#when-the-disk-runs-short). A standby that used the slot may need a fresh copy of the data.',
   ],
   'wal-room-short': [
     'The disk that holds the WAL is nearly full, and the worker cannot free any space.',
@@ -92,7 +92,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'server-started': ['The worker restarted PostgreSQL as a standby.', null],
   'server-start-failed': [
     'The worker could not start PostgreSQL, and will try again.',
-    'Correct the error shown in the message or the PostgreSQL log. See [A node does not come back](troubleshooting.md#a-node-does-not-come-back).',
+    'Correct the error shown in the message or the PostgreSQL log. See [A node is down](node-down.md).',
   ],
   'limits-raised': [
     'The worker raised limits such as `max_connections` in `postgresql.auto.conf`, because a standby cannot start with lower limits than its master.',
@@ -122,7 +122,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'master-back': ['The master answers again.', null],
   'master-without-lease': [
     "The master's worker is down or cannot reach a majority. For now, the master still accepts commits that its standbys confirm.",
-    "Start the master's worker, or repair its network. See [A master without its lease](failures.md#a-master-without-its-lease).",
+    "Start the master's worker, or repair its network. See [What happens when the worker dies](losing-a-worker.md).",
   ],
   'master-lease-back': ['The master has the votes of a majority again.', null],
   'election-started': ['No node can reach the master, so this standby starts an election.', null],
@@ -130,16 +130,16 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'election-waits': ['This standby waits to let a better candidate go first.', null],
   'election-aborted': [
     'This standby stopped its election.',
-    'If the message says "priority 0 here" and no master is elected, see [There is no master](troubleshooting.md#there-is-no-master).',
+    'If the message says "priority 0 here" and no master is elected, see [There is no master](no-master.md).',
   ],
   'no-majority': [
     'Too few nodes and witnesses are reachable to elect a master.',
-    'Start the missing servers, or repair the network. See [no majority](troubleshooting.md#there-is-no-master-and-no-majority).',
+    'Start the missing servers, or repair the network. See [no majority](no-master.md#most-servers-are-unreachable).',
   ],
   'votes-held': ['This node has won the votes of a majority.', null],
   'votes-refused': [
     'This standby got too few votes to become master, and will try again.',
-    'A few of these messages are normal. If they continue, see [There is no master](troubleshooting.md#there-is-no-master).',
+    'A few of these messages are normal. If they continue, see [There is no master](no-master.md).',
   ],
   'vote-lock-freed': [
     'An application used the advisory lock that pgkeeper uses for votes, so the worker ended that session.',
@@ -147,24 +147,24 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'operator-failover': [
     'An operator promoted a standby with `pgkeeper failover`.',
-    'Never start the lost servers with their old data unless they can reach the new master. Otherwise they could [elect a second master](nodes.md#when-a-majority-is-gone-for-good).',
+    'Never start the lost servers with their old data unless they can reach the new master. Otherwise they could [elect a second master](force-failover.md).',
   ],
   'peer-ahead': ['Another standby has more WAL than this candidate.', null],
   'nodes-frozen': ['The other standbys now replicate from this candidate instead of the old master.', null],
   'election-blocked': [
     'No standby is promoted, because acknowledged commits may exist only on servers that are down.',
-    'Start one of the servers that the message waits for. `pgkeeper explain` shows [your other choices](troubleshooting.md#it-says-blocked).',
+    'Start one of the servers that the message waits for. `pgkeeper explain` shows [your other choices](no-master.md#acknowledged-commits-could-be-missing).',
   ],
   'election-left-behind': [
     'This standby is not promoted, because it was away for a long time while synchronous replication was off.',
     "Bring the master's server back.",
   ],
   'election-stale': [
-    'This standby is not promoted, because it [has not caught up](nodes.md#if-the-master-is-lost-during-a-copy) since a rewind or copy.',
+    'This standby is not promoted, because it [has not caught up](rebuild.md#if-the-master-is-lost-during-a-copy) since a rewind or copy.',
     "Bring the master's server back.",
   ],
   'election-lagging': [
-    'This standby is not promoted, because it may be further behind than [`max_failover_lag`](durability.md#a-limit-on-the-loss-without-synchronous-replication) allows.',
+    'This standby is not promoted, because it may be further behind than [`max_failover_lag`](durability.md#limit-data-loss-with-asynchronous-replication) allows.',
     "Bring the master's server back, or accept the loss with `pgkeeper failover`.",
   ],
   'election-outwaits': [
@@ -182,7 +182,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'command-done': ['One of your hook commands ran successfully.', null],
   'command-failed': [
     'One of your hook commands failed. The cluster is not affected.',
-    'Fix the command. The worker retries only [`role_command`](settings.md#role_command).',
+    'Fix the command. The worker retries only [`role_command`](hooks.md#write-a-role_command-script).',
   ],
   promoting: ['The worker is promoting this standby.', null],
   promoted: ['PostgreSQL has finished the promotion.', null],
@@ -190,7 +190,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'master-ready': ['This node is now the master, and accepts writes.', null],
   'no-transaction-ids': [
     'This node cannot become master, because PostgreSQL has run out of transaction IDs.',
-    'Follow [the steps](troubleshooting.md#no-transaction-ids-are-left) that `pgkeeper status` prints. The node then becomes master automatically.',
+    'Follow [the steps](wraparound.md) that `pgkeeper status` prints. The node then becomes master automatically.',
   ],
   'promotion-failed': [
     'The promotion of this standby did not finish, so another standby takes over.',
@@ -203,14 +203,14 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'lease-kept': ['This node won the votes of a majority again, and stays master.', null],
   'lease-lapsed': [
     'The master could not renew the votes of a majority in time, so its lease expired.',
-    "Check the other nodes and the network, and whether the master's worker hung. [`worker_grace`](failures.md#a-master-without-its-lease) lets a master survive short gaps.",
+    "Check the other nodes and the network, and whether the master's worker hung. [`worker_grace`](losing-a-worker.md) lets a master survive short gaps.",
   ],
   'claim-failed': [
     'This server accepted writes but could not win a majority of the votes, so the worker stops it.',
     'If no other node has become master, check the network.',
   ],
   'master-behind': [
-    'A standby has WAL that the master lacks, so the master was [restored](failures.md#a-master-restored-from-a-backup) or lost writes. The worker stops the master, and the commits made since its restart are lost.',
+    'A standby has WAL that the master lacks, so the master was [restored](restored-master.md) or lost writes. The worker stops the master, and the commits made since its restart are lost.',
     'If no standby takes over, run `pgkeeper explain`.',
   ],
   'master-behind-seen': [
@@ -219,7 +219,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'wal-differs': [
     'A standby has replayed WAL that the master lacks, so it cannot follow the master.',
-    "Start the master's worker. If the worker does not log `master-behind`, [choose which data to keep](failures.md#if-the-restored-master-stays).",
+    "Start the master's worker. If the worker does not log `master-behind`, [choose which data to keep](restored-master.md#if-pgkeeper-reports-wal-differs).",
   ],
   'newer-master': ['This node has learned that another node was elected master.', null],
   'under-notice': [
@@ -234,12 +234,12 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'rejoin-started': ['The worker has started to bring this server back as a standby.', null],
   'not-streaming': [
     'A standby is not receiving WAL from the master.',
-    'Run `pgkeeper status`, and correct the error that it shows. See [A node does not come back](troubleshooting.md#a-node-does-not-come-back).',
+    'Run `pgkeeper status`, and correct the error that it shows. See [A node is down](node-down.md).',
   ],
   rejoined: ['This server is a standby again.', null],
   'wal-set-aside': [
     'A former master had WAL that no other node received. The worker saved that WAL before the rejoin.',
-    'You can [inspect the saved WAL](nodes.md#what-only-an-old-master-had).',
+    'You can [inspect the saved WAL](rebuild.md#inspect-commits-that-only-the-old-master-had).',
   ],
   'wal-thrown-away': [
     'A former master had WAL that no other node received, and the worker could not save that WAL.',
@@ -276,7 +276,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'clone-command-failed': [
     '`clone_command` could not restore a backup, so the worker copies the master with `pg_basebackup` instead.',
-    'Repair `clone_command`, or take [a new backup](copy-a-node.md#new-nodes-from-a-backup).',
+    'Repair `clone_command`, or take [a new backup](copy-a-node.md).',
   ],
   'logical-slot-lost': [
     'A logical replication slot [was lost](logical-replication.md#when-a-slot-is-lost) when the master changed.',
@@ -296,7 +296,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'rejoin-failed': [
     'The worker could not bring this server back as a standby, and will try again.',
-    'Correct the error shown in the message. A node whose rewind or copy has begun [cannot be promoted](nodes.md#if-the-master-is-lost-during-a-copy) until it has caught up.',
+    'Correct the error shown in the message. A node whose rewind or copy has begun [cannot be promoted](rebuild.md#if-the-master-is-lost-during-a-copy) until it has caught up.',
   ],
   'sync-wish': ['The worker has read the `synchronous_standby_names` that you configured.', null],
   'sync-setting-lost': [
@@ -347,7 +347,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'standby-caught-up': ['A standby has caught up, and can be synchronous again.', null],
   'name-disputed': [
     'Another server replicates under the name of a node, so that node cannot be a synchronous standby.',
-    'Stop the other server, or give it [its own name](failures.md#a-copy-of-a-standby).',
+    'Stop the other server, or give it [its own name](failures.md#a-standbys-host-is-cloned).',
   ],
   'name-restored': ["The other server has stopped replicating under this node's name.", null],
   'slot-freed': [
@@ -356,7 +356,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'stream-stalled': [
     'Replication was stuck although both servers answer, so the worker made the standby reconnect.',
-    'If this repeats, look for a firewall that [drops connections](failures.md#a-dead-replication-connection).',
+    'If this repeats, look for a firewall that [drops connections](failures.md#a-standby-fails).',
   ],
   'voter-added': ['A node or witness now takes part in elections.', null],
   'voter-removed': ['A node or witness no longer takes part in elections.', null],
@@ -385,7 +385,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'expiry-ended': ['A certificate or password is no longer about to expire.', null],
   'address-changed': [
-    'A new address from [`pgkeeper set-address`](planned-work.md#new-addresses-without-a-master) has been registered.',
+    'A new address from [`pgkeeper set-address`](change-address.md) has been registered.',
     null,
   ],
   'node-back': ['A node or witness answers again.', null],
@@ -396,7 +396,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'next-master': ['The message says which standby would take over if the master failed.', null],
   'two-nodes': [
     'The cluster has two nodes and no witness, so a network split can result in two masters and lost data.',
-    'Add a third node or a [witness](nodes.md#witnesses). If one node is already lost, [remove that node](nodes.md#removing-a-node) first.',
+    'Add a third node or a [witness](witness.md). If one node is already lost, [remove that node](remove-node.md) first.',
   ],
   'foreign-server': [
     "An unexpected server answers at a node's address, so pgkeeper ignores that node.",
@@ -404,11 +404,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'witness-changed': [
     "An unexpected server answers at a witness's address, so the witness's vote does not count.",
-    '[Replace the witness](nodes.md#replace-a-witness).',
+    '[Replace the witness](witness.md#replace-a-witness).',
   ],
   'master-left': [
     "The master's worker is stopping. If the worker stays down, a failover can follow.",
-    'Start the worker again, or see [Longer work on a host](planned-work.md#longer-work-on-a-host).',
+    'Start the worker again, or see [how to take a host down](host-maintenance.md).',
   ],
   'commits-left-behind': [
     "A removed node has commits that the current master lacks. The count includes pgkeeper's own commits.",
@@ -416,19 +416,19 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'replica-took-over': [
     'A read replica took over while the first site still runs, so both sites accept writes.',
-    '[Choose one site](zones.md#when-both-sites-run), and stop the other.',
+    '[Choose one site](second-site.md#when-both-sites-run), and stop the other.',
   ],
   'removed-master-runs': [
     'A node that was removed as lost is running as a master, so two masters may accept writes.',
-    '[Choose one site](zones.md#when-both-sites-run), and stop the other.',
+    '[Choose one site](second-site.md#when-both-sites-run), and stop the other.',
   ],
   'site-replaced': [
     'The second site took over while this site was down, so this node accepts no writes.',
-    'Keep your clients at the second site. See [When the first site comes back](zones.md#when-the-first-site-comes-back).',
+    'Keep your clients at the second site. See [When the first site comes back](second-site.md#when-the-first-site-comes-back).',
   ],
   removed: [
     "The worker cannot find its node in pgkeeper's tables, so it does not manage the server.",
-    'If you [removed the node](nodes.md#removing-a-node), stop its worker. If a privilege is missing, run `deploy/grants.sql` on the master.',
+    'If you [removed the node](remove-node.md), stop its worker. If a privilege is missing, run `deploy/grants.sql` on the master.',
   ],
   'switchover-started': ['A switchover has started.', null],
   'target-warmed': ['The standby has warmed its cache before the switchover.', null],
@@ -456,12 +456,12 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'pools-paused': ['PgBouncer was paused for a switchover, so clients wait.', null],
   'pools-resumed': ['PgBouncer was resumed.', null],
   'pools-resume-failed': [
-    'The worker could not resume [PgBouncer](pgbouncer.md#when-something-goes-wrong), so clients may still be waiting.',
+    'The worker could not resume [PgBouncer](pool-problems.md#errors-and-what-to-do), so clients may still be waiting.',
     "Correct the error shown in the message, or run `RESUME` in PgBouncer's admin console.",
   ],
   'pools-paused-too-long': [
     'No new master appeared while PgBouncer was paused, so the worker resumes PgBouncer.',
-    'Run `pgkeeper explain` to see why [there is no master](troubleshooting.md#there-is-no-master).',
+    'Run `pgkeeper explain` to see why [there is no master](no-master.md).',
   ],
   'handover-received': ['This standby was chosen for a switchover, and starts its election.', null],
   'cluster-paused': [
@@ -474,7 +474,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Afterwards, check in `pgkeeper status` whether the cluster is still paused.',
   ],
   'lease-lapsed-paused': [
-    'The master lost its majority during a [pause](planned-work.md#pause). It stays master, because a paused cluster promotes no standby.',
+    'The master lost its majority during a [pause](pause.md). It stays master, because a paused cluster promotes no standby.',
     'Check the other nodes and witnesses.',
   ],
   'server-left-alone': [
@@ -491,7 +491,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'cluster-whole': ['The cluster is healthy again after a fault.', null],
   'finding-lasts': [
-    'A problem or warning has lasted long enough to send [an alert](monitoring.md#pages).',
+    'A problem or warning has lasted long enough to send [an alert](alerts.md).',
     "Apply the fix in the message. Your `event_command` gets the finding's own code in `PGKEEPER_FINDING`.",
   ],
   'finding-ended': ['A problem or warning that caused an alert has ended.', null],

@@ -52,7 +52,7 @@ export async function runTestPage(options: TestPageOptions): Promise<ExitCode> {
     else {
       for (const { name, error } of nodes)
         print(`${name}: ${error === null ? 'sent' : `not sent: ${error}`}`);
-      if (ok) print(`Check that your pager has got one page from each.`);
+      if (ok) print('Check that you have received one alert from each node.');
     }
     return ok ? exitCodes.done : exitCodes.failed;
   } finally {

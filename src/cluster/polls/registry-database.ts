@@ -61,7 +61,7 @@ export async function refuseLockedRegistry(conninfo: string): Promise<void> {
       'pgkeeper.cluster_state is locked by a transaction of the master',
       [
         'Run this command on the master: it names the process. No node can take over until that transaction ends.',
-        'If the master is gone, see "The registry is locked" in docs/troubleshooting.md.',
+        'If the master is gone, see docs/registry-locked.md.',
       ],
     );
   throw new CommandFailure(

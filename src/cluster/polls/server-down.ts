@@ -146,7 +146,7 @@ const unknownDirectory =
   'If that is a local server, also set PGDATA to its data directory. pgkeeper then asks the other nodes instead.';
 
 const removedText =
-  'It was removed from the cluster: do not start it with its old data. Use pgkeeper join --force to make it a standby again (docs/nodes.md, "If a removed host comes up again").';
+  'It was removed from the cluster: do not start it with its old data. Use pgkeeper join --force to make it a standby again (docs/remove-node.md).';
 
 /** Returns the reachable nodes, in order of registration. */
 async function answering(nodes: readonly KnownNode[]): Promise<readonly KnownNode[]> {

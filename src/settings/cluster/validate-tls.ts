@@ -62,7 +62,7 @@ export function tlsDemands(loss: string, conninfos: Readonly<Record<string, stri
   });
   return first === undefined
     ? []
-    : [`${loss}, but ${first}, so the nodes could not reach each other; see docs/connections.md`];
+    : [`${loss}, but ${first}, so the nodes could not reach each other; see docs/tls.md`];
 }
 
 const needsCertificate = ({ method, options }: Rule): boolean =>

@@ -45,7 +45,7 @@ export function findLocalHost(given: string | undefined): LocalHost {
     throw wrongUsage("-D: pgBackRest's file cannot hold a control character");
   if (localPlatform(dataDirectory) === 'run')
     throw refused('this command is for hosts, and this node runs under pgkeeper run', [
-      'See docs/containers.md, or docs/kubernetes.md.',
+      'See docs/compose-backups.md, or docs/kubernetes-backups.md.',
     ]);
   const owner = ownerFor(dataDirectory);
   const directory = findDataDirectory(path);

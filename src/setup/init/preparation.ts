@@ -504,7 +504,7 @@ async function secretOf(
   ];
   if (given !== null && stored !== undefined && given !== stored && (facts?.nodes.length ?? 0) > 1)
     throw refused(`the given password is not the one in ${passfile}, which the other nodes use too`, [
-      'Leave it out. docs/planned-work.md says how to change the password.',
+      'Leave it out. docs/change-password.md says how to change the password.',
     ]);
   // A standby may stream with the present password.
   if (given === null && stored === undefined && facts?.roleHasPassword === true)

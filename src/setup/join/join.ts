@@ -357,7 +357,7 @@ const syncTimeoutMs = 15_000;
 
 function twoNodesText(isStrict: boolean): string {
   const thirdVoter = `Join a third node, or let any other PostgreSQL server vote as a witness:
-  pgkeeper add-witness NAME CONNINFO     (docs/nodes.md, "Witnesses")`;
+  pgkeeper add-witness NAME CONNINFO     (docs/witness.md)`;
   if (isStrict) return `Two nodes have no majority when one is lost, and then take no writes. ${thirdVoter}`;
   return `With two voters, one network partition can give two masters, and the writes of one of them are then lost.
 ${thirdVoter}

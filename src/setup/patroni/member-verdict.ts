@@ -201,7 +201,7 @@ function lostReplicationOptions(local: Section): readonly string[] {
   return keys.length === 0
     ? []
     : [
-        `${keys.join(', ')} of the replication login: the nodes use a password, and verify no certificate until you set that up (docs/connections.md, "TLS")`,
+        `${keys.join(', ')} of the replication login: the nodes use a password, and verify no certificate until you set that up (docs/tls.md)`,
       ];
 }
 

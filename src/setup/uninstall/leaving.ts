@@ -142,7 +142,9 @@ async function replicaSteps({ session, membership }: Leaving): Promise<readonly 
   const master = nodeOf(cluster, cluster.registry.master);
   if (master === undefined || answered(master)?.observation.inRecovery !== false)
     throw refused(`no master answers, so the replica ${name} cannot be removed from the registry`, [
-      isStandby ? 'Uninstall when there is a master again.' : 'If the cluster is lost, see docs/zones.md.',
+      isStandby
+        ? 'Uninstall when there is a master again.'
+        : 'If the cluster is lost, see docs/second-site.md.',
     ]);
   const remove = ({ client }: Session): Promise<unknown> =>
     callSqlFunction(client, 'select pgkeeper.del_replica($1::text) as done', [name]);

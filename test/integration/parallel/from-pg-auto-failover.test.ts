@@ -1,4 +1,4 @@
-/** Moves a real pg_auto_failover cluster in the order of docs/moving.md, while a client writes. */
+/** Moves a real pg_auto_failover cluster in the order of docs/from-pg-auto-failover.md, while a client writes. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-/** Follows docs/zones.md: replicas take over from a lost site, which then returns and gets the master back. */
+/** Follows docs/second-site.md: replicas take over from a lost site, which then returns and gets the master back. */
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';

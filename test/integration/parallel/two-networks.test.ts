@@ -1,5 +1,5 @@
 /**
- * Three hosts with one network for votes and one for replication (docs/connections.md). A network fails, is slow,
+ * Three hosts with one network for votes and one for replication (docs/replication-network.md). A network fails, is slow,
  * or loses its established connections.
  */
 import assert from 'node:assert/strict';

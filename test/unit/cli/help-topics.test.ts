@@ -34,10 +34,7 @@ test('no topic shows Markdown, and all but the paths fits 80 columns', () => {
 test('a code shows its message, its advice and its page', async () => {
   const { code, out } = await pgkeeper(['help', 'disk-full']);
   assert.equal(code, 0);
-  assert.match(
-    out,
-    /warning.*<path> is full.*Free up space, but.*docs\/troubleshooting\.md#disk-and-wal\n$/s,
-  );
+  assert.match(out, /warning.*<path> is full.*Free up space, but.*docs\/disk-full\.md\n$/s);
   assert.equal(helpOf('[disk-full]'), helpOf('disk-full'));
 });
 

@@ -40,7 +40,7 @@ ${adviceTable('warning of a worker')}
 
 ## Problems and warnings in status, check and alerts
 
-A finding is a fault that \`pgkeeper status\`, \`pgkeeper check\` or [an alert](monitoring.md#pages) reports. Some findings use a code from the table above.
+A finding is a fault that \`pgkeeper status\`, \`pgkeeper check\` or [an alert](alerts.md) reports. Some findings use a code from the table above.
 
 ${adviceTable('finding')}
 
@@ -62,7 +62,7 @@ ${meaningTable('event of the registry', 'event of a major upgrade')}
 
 ## Reasons for a failover or switchover
 
-The [history](sql.md#changes-of-master) gives one of these reasons for each change of master.
+The [history](sql.md#history-of-failovers-and-switchovers) gives one of these reasons for each change of master.
 
 ${meaningTable('reason in the history')}
 `;

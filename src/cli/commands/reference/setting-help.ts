@@ -27,7 +27,7 @@ const writtenByInit: readonly SettingName[] = [
 ];
 
 function pageOf(name: SettingName): string {
-  if (timingSettings.includes(name)) return 'settings.md#changing-t';
+  if (timingSettings.includes(name)) return 'settings.md#change-the-failover-timeout';
   return name === 'worker_grace' ? 'settings.md#turning-on-worker_grace' : 'settings.md';
 }
 

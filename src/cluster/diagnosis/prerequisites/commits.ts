@@ -28,7 +28,7 @@ export function waitsForNobody(value: string | null): boolean {
 function holdFindings(facts: ServerFacts, fix: string): readonly Finding[] {
   const value = settingOf(facts, topic);
   if (!waitsForNobody(value)) return [];
-  const text = `${topic} is ${value}: the worker cannot block such commits, so after several faults at once two servers may acknowledge them (docs/limits.md)`;
+  const text = `${topic} is ${value}: the worker cannot block such commits, so after several faults at once two servers may acknowledge them (docs/guarantees.md)`;
   return [finding('warning', facts, topic, text, fix)];
 }
 

@@ -121,7 +121,7 @@ function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure
   if (failure.kind === 'auth' && masterOf(cluster) === null)
     return `a server runs there, but rejects the login: correct the password file, or pg_hba.conf there; after a change of addresses, ${setAddressAdvice}`;
   if (failure.kind === 'auth')
-    return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/planned-work.md, "Changing a password or an address"), or pg_hba.conf there`;
+    return `that server runs, but rejects the login: correct its conninfo in pgkeeper.${kind}_info (docs/change-password.md), or pg_hba.conf there`;
   if (failure.kind === 'shutting-down') return endShutdownFix;
   // The message may be a translation that is not recognised.
   if (failure.kind === 'starting-up') return startingFix(cluster);

@@ -18,7 +18,6 @@ export async function objectFindings(client: pg.Client): Promise<readonly Findin
 function registryFindings(missing: readonly string[]): readonly Finding[] {
   if (missing.length === 0) return [];
   const text = `the registry has lost ${missing.join(', ')}`;
-  const fix =
-    'enable a disabled trigger; create a dropped object as docs/troubleshooting.md says under "A part was removed"';
+  const fix = 'enable a disabled trigger; create a dropped object as docs/missing-files.md says';
   return [faultAbout(null, 'registry objects', text, fix)];
 }
