@@ -9,6 +9,7 @@ import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { haproxyService, installedProxyFolder } from '../../process/systemd/proxy-units.js';
 import { savedFileName } from '../../proxy/managed.js';
 import { settingLines } from '../../proxy/pool-settings.js';
+import { lowestUnprivilegedPort } from './managed/manager.js';
 import type { Saved } from './saved-options.js';
 
 export interface TakenOptions {
@@ -18,7 +19,10 @@ export interface TakenOptions {
 }
 
 const isPort = (value: unknown): boolean =>
-  typeof value === 'string' && /^\d{4,5}$/.test(value) && Number(value) >= 1024 && Number(value) <= 65_535;
+  typeof value === 'string' &&
+  /^\d{4,5}$/.test(value) &&
+  Number(value) >= lowestUnprivilegedPort &&
+  Number(value) <= 65_535;
 const matching =
   (pattern: RegExp) =>
   (value: unknown): boolean =>

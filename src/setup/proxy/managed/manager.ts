@@ -18,7 +18,7 @@ export interface Manager {
   readonly haproxyUser: Account;
 }
 
-const lowestUnprivilegedPort = 1024;
+export const lowestUnprivilegedPort = 1024;
 
 /**
  * `nodes` are the names of the cluster's nodes with an address of this host. `poolUser` is that of PgBouncer's unit, or
