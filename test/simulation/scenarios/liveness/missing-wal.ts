@@ -1,9 +1,11 @@
 /** Standbys that need WAL which the master has removed, and standbys that only seem to (I25). */
 import { ballotText } from '../../../../src/core/history/ballot.js';
+import { possibleMajority } from '../../checks/possible-master.js';
 import { removeWal } from '../../faults/process-faults.js';
 import type { Server } from '../../model/server.js';
 import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
+import { mustServe } from '../steps/cluster.js';
 import { killWorkerAndGuard } from '../steps/guards.js';
 
 const notOvertaken = one(
@@ -70,6 +72,29 @@ export const missingWal: readonly Scenario[] = [
       stage.untilDecision('n3', 'rejoined', 180_000);
       stage.untilMaster('n2');
       stage.writeThrough('n2');
+    },
+  },
+  {
+    name: 'I13 the master is lost, and the only candidate needs WAL that a node with priority 0 has removed',
+    why: 'the candidate lacks acknowledged commits, and its elections must leave the votes to a failover request',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', neverMaster: ['n3'] },
+    script(stage) {
+      stage.powerOff('n2');
+      stage.writeThrough('n1');
+      stage.untilDecision('n1', 'sync-changed');
+      const commit = stage.writeThrough('n1');
+      stage.powerOff('n1');
+      stage.boot('n2');
+      stage.until('n2 could catch up', () => possibleMajority(stage.cluster) !== null);
+      removeWal(stage.server('n3'));
+      stage.expect('no master can exist', possibleMajority(stage.cluster) === null);
+      stage.untilDecision('n2', 'peer-ahead', 180_000);
+      stage.neverMaster(['n2', 'n3'], 30_000);
+      stage.server('n3').failoverRequest = false;
+      stage.untilMaster('n3');
+      stage.server('n3').failoverRequest = null;
+      stage.expect('n3 has the commit', stage.has('n3', commit));
+      mustServe(stage, 120_000);
     },
   },
   {
