@@ -88,6 +88,24 @@ export const stoppedServers: readonly Scenario[] = [
     },
   },
   {
+    name: 'I25 a node is promoted despite its maintenance, and crashes before the maintenance has ended',
+    why: 'only that node has every commit, and only a master can end the maintenance',
+    setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
+    script(stage) {
+      maintain(stage, 'n2');
+      stage.run(5000);
+      stage.powerOff('n1');
+      stage.server('n2').failoverRequest = false;
+      stage.untilMaster('n2');
+      stage.server('n2').failoverRequest = null;
+      stage.writeThrough('n2');
+      stage.server('n2').crash('the postmaster');
+      stage.boot('n1');
+      // At the end of the scenario, the operator starts n2 and repeats the failover request.
+      stage.neverMaster(['n1', 'n2'], 60_000);
+    },
+  },
+  {
     name: 'I28 the new master of two nodes is lost some seconds after a switchover',
     why: 'until the old master streams, the cluster is degraded and that node may not take over',
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
