@@ -102,6 +102,10 @@ export async function runFailover(target: string, options: FailoverOptions): Pro
   }
   if (options.json === true) printJson({ ...report, master: target });
   else print(`${target} is master.`);
+  if (isInMaintenance(cluster.registry, target))
+    printStderr(
+      `warning: ${target} is still in maintenance, so after a crash it is neither restarted nor elected. Run: pgkeeper maintenance ${target} off`,
+    );
   return exitCodes.done;
 }
 

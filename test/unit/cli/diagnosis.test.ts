@@ -62,6 +62,18 @@ test('a node in maintenance is the last resort of a failover only if the operato
   assert.deepEqual(predictFailover(withChoice, n2Of(withChoice)).blockers, [], 'as in release 0.3.0');
 });
 
+test('without a master or a candidate, explain names the failover to a node in maintenance', () => {
+  const wayOut = (polls: Parameters<typeof clusterOf>[0], ...names: readonly string[]) => {
+    const nodes = registry.nodes.map((node) => ({ ...node, maintenance: names.includes(node.name) }));
+    return diagnose({ cluster: clusterOf(polls, { nodes }) }).forecast.way_out ?? '';
+  };
+  assert.match(wayOut({ n1: lost }, 'n2', 'n3'), /pgkeeper failover n2 --despite-maintenance/);
+  const fenced = { observation: { inRecovery: true, fenced: true } };
+  assert.match(wayOut({ n1: fenced, n2: fenced, n3: fenced }, 'n1'), /failover n1 --despite-maintenance/);
+  assert.equal(wayOut({}, 'n2', 'n3'), '');
+  assert.equal(wayOut({ n1: lost }, 'n2'), '');
+});
+
 test("status, check, the dashboard and a dry run of switchover show PostgreSQL's error for a standby that does not stream", () => {
   const error = 'password authentication failed for user "replicator"';
   const cluster = clusterOf({

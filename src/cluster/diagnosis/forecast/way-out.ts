@@ -1,8 +1,15 @@
 /** What an operator can do about an election that is blocked. Pure. */
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
+import { isInMaintenance } from '../../../core/model/plan.js';
 import { mayStillRun } from '../../../text/forced-advice.js';
-import { answeringNodes, type ClusterPoll, heldByMaster, nodeOf } from '../../polls/cluster-poll.js';
+import {
+  answeringNodes,
+  type ClusterPoll,
+  heldByMaster,
+  masterOf,
+  nodeOf,
+} from '../../polls/cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
@@ -15,11 +22,23 @@ export function wayOutOf(
   first: string | undefined,
   waitsForLost: boolean,
 ): string | null {
-  if (first === undefined) return neverPromoted(cluster)?.fix ?? null;
+  if (first === undefined) return neverPromoted(cluster)?.fix ?? maintenanceFix(cluster);
   if (!waitsForLost) return null;
   const missing = missingCommitsText(cluster, first);
   const warning = silentMasterWarning(cluster);
   return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}${warning === null ? '' : `. ${warning}`}`;
+}
+
+/** Only a master can end a maintenance. Without one, such a node leads only on a failover request. */
+function maintenanceFix(cluster: ClusterPoll): string | null {
+  if (masterOf(cluster) !== null) return null;
+  const { registry } = cluster;
+  const names = answeringNodes(cluster)
+    .map(({ voter }) => voter.name)
+    .filter((name) => isInMaintenance(registry, name));
+  const name = names.find((one) => one === registry.master) ?? names[0];
+  if (name === undefined) return null;
+  return `${name} is in maintenance; if nobody works on its server: pgkeeper failover ${name} --despite-maintenance`;
 }
 
 /** Says that the master may still run, with any sign that it does. Null if its server answers. */
