@@ -20,7 +20,8 @@ const usage = `npm run package [-- options]
   --node FILE     the Node.js executable to bundle (default: the one that runs this script
                   if it still gets security fixes, or else one from conda-forge)
   --out DIR       where to write the packages (default: build/packages)
-  --no-build      pack dist/ as it is`;
+  --no-build      pack dist/ as it is
+  --no-site       leave out the manual's site, whose generator npm must otherwise install`;
 const formats = new Map([
   ['deb', { write: buildDeb, tool: 'dpkg-deb', debianPackage: 'dpkg' }],
   ['rpm', { write: buildRpm, tool: 'rpmbuild', debianPackage: 'rpm' }],
@@ -34,6 +35,7 @@ const { values } = readArguments({
     node: { type: 'string' },
     out: { type: 'string', default: join(root, 'build', 'packages') },
     'no-build': { type: 'boolean' },
+    'no-site': { type: 'boolean' },
   },
 });
 const wanted = [...new Set(values.format?.split(',') ?? formats.keys())];
@@ -91,8 +93,8 @@ async function buildPackages(work) {
   mkdirSync(out, { recursive: true });
   // The user postgres must be able to read every packaged file, whatever the builder's umask is.
   process.umask(0o022);
-  const site = join(work, 'site');
-  await buildSite(site);
+  const site = values['no-site'] ? null : join(work, 'site');
+  if (site !== null) await buildSite(site);
   const runtimes = new Set(chosen.map(({ runtime }) => runtime));
   for (const runtime of runtimes) {
     const program = mkdtempSync(join(work, 'program-'));

@@ -72,10 +72,13 @@ function prepareForSystemRuntime(folder) {
   return process.execPath;
 }
 
-/** For the distribution's Node.js the folder has no runtime/node yet: the .deb adds the link. */
+/**
+ * `site` is the folder of the manual's site, or null. For the distribution's Node.js the folder has no runtime/node
+ * yet: the .deb adds the link.
+ */
 export function writeProgramFolder(folder, runtime, site) {
   writePortableFiles(folder, runtime.licences);
-  copy(site, join(folder, 'html'));
+  if (site !== null) copy(site, join(folder, 'html'));
   const node = runtime.isBundled ? bundleRuntime(folder, runtime) : prepareForSystemRuntime(folder);
   const command = join(folder, 'bin', 'pgkeeper');
   for (const [shell, name] of Object.entries(completionFiles))

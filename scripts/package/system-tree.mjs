@@ -2,7 +2,7 @@
 //
 // The paths have no version in them. A worker of the old release starts its guard by the path of its own
 // runtime and program, so these must still exist between an upgrade and the restart of that worker.
-import { mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { copy, link, write } from './files.mjs';
@@ -29,7 +29,8 @@ export function writeSystemTree(tree, program, zshFolder) {
   link(join(lib, 'deploy'), join(share, 'pgkeeper'));
 
   const documents = manifest.files.filter((name) => !programFiles.includes(name));
-  for (const name of [...documents, 'html', 'THIRD-PARTY-LICENSES']) move(name, join('doc/pgkeeper', name));
+  if (existsSync(join(lib, 'html'))) documents.push('html');
+  for (const name of [...documents, 'THIRD-PARTY-LICENSES']) move(name, join('doc/pgkeeper', name));
   write(join(share, 'man/man1/pgkeeper.1.gz'), compressed(readFileSync(join(lib, manifest.man))));
 
   const folders = {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { atExit } from './at-exit.js';
 import { packageFolder } from './extension-files.js';
 import { assertSafe } from './safety.js';
@@ -55,7 +55,10 @@ export function scratchFolder(parent: string = tmpdir()): string {
 export function copySources(to: string): void {
   const generated = ['.git', 'build', 'dist', 'node_modules'];
   for (const name of readdirSync(packageFolder).filter((one) => !generated.includes(one)))
-    cpSync(join(packageFolder, name), join(to, name), { recursive: true });
+    cpSync(join(packageFolder, name), join(to, name), {
+      recursive: true,
+      filter: (path) => basename(path) !== 'node_modules',
+    });
 }
 
 /** Runs `npm run package` for one format with a bundled Node.js, on the dist/ under test. Returns the path of the package. */

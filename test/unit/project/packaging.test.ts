@@ -87,7 +87,7 @@ test("the .deb for the distribution's Node.js", async (t) => {
   if (!isInstalled('dpkg-deb') || !isInstalled('cc')) return skipLoudly(t, 'dpkg-deb or cc is not installed');
   const out = scratchFolder();
   const env = { PATH: pathWith('dpkg-deb', 'tar', 'cc', 'as', 'ld') };
-  const args = [packageScript, '--no-build', '--runtime', 'system', '--out', out];
+  const args = [packageScript, '--no-build', '--no-site', '--runtime', 'system', '--out', out];
   const text = succeed(process.execPath, args, { env });
   const built = readdirSync(out);
   const deb = join(out, built[0] ?? '');
@@ -185,7 +185,7 @@ test('npm run package on a machine without rpmbuild', async (t) => {
   const missing = ['cc', 'dpkg-deb', 'perl'].filter((name) => !isInstalled(name));
   if (missing.length > 0) return skipLoudly(t, `not installed: ${missing.join(', ')}`);
   const out = scratchFolder();
-  const args = [packageScript, '--no-build', '--node', nodeWithLibatomic(), '--out', out];
+  const args = [packageScript, '--no-build', '--no-site', '--node', nodeWithLibatomic(), '--out', out];
   const env = { PATH: pathWith('dpkg-deb', 'tar', 'gzip', 'ldd', 'dirname', 'readlink') };
 
   await t.test('fails if --format names the .rpm, or if it can build nothing', () => {
