@@ -12,5 +12,9 @@ const { values } = readArguments({ usage, options: { out: { type: 'string' } } }
 const out = resolve(values.out ?? join(root, 'build', 'site'));
 if (values.out === undefined) rmSync(out, { recursive: true, force: true });
 else if (existsSync(out) && readdirSync(out).length > 0) wrongUsage(`${out} is not empty`, usage);
-const pages = await buildSite(out);
-console.log(`The site has ${pages} pages. Open ${pathToFileURL(join(out, 'index.html')).href}`);
+await buildSite(out).catch((error) => {
+  // The generator has printed its own error.
+  if (error.status === undefined) throw error;
+  process.exit(1);
+});
+console.log(`Open ${pathToFileURL(join(out, 'index.html')).href}`);

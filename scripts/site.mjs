@@ -1,11 +1,11 @@
 // Builds the manual's site, for `npm run docs` and for the packages. Its generator is in site/.
+import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { installDependencies, root } from './setup.mjs';
 
 export const siteFolder = join(root, 'site');
 
-/** Writes the site to the folder `out`. Returns the number of its pages. */
+/** Writes the site to the folder `out`. */
 export async function buildSite(out) {
   installDependencies();
   installDependencies(siteFolder);
@@ -20,5 +20,6 @@ export async function buildSite(out) {
     platform: 'node',
     format: 'esm',
   });
-  return (await import(pathToFileURL(outfile).href)).buildSite(root, out);
+  // Eleventy finds its layouts relative to the working directory.
+  execFileSync(process.execPath, [outfile, root, out], { cwd: siteFolder, stdio: 'inherit' });
 }

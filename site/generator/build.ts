@@ -54,15 +54,15 @@ function writeBrowserFiles(root: string, out: string, pages: readonly Page[]): v
   writeFileSync(join(out, 'third-party.txt'), licences.join('\n'));
 }
 
-/** `root` is the repository. Returns the number of pages. */
-export async function buildSite(root: string, out: string): Promise<number> {
+/** `root` is the repository. */
+async function buildSite(root: string, out: string): Promise<void> {
   const pages = readPages(root);
   const files = linkedFiles(root, pages);
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
     readonly version: string;
   };
   const chapters = pages.filter(({ source }) => source === contentsPage).flatMap(chaptersOf);
-  await new Eleventy(join(root, 'site', 'generator'), out, {
+  await new Eleventy('generator', out, {
     quietMode: true,
     configPath: false,
     config: (config) => configure(config, pages, { version, chapters }),
@@ -73,5 +73,7 @@ export async function buildSite(root: string, out: string): Promise<number> {
     copyFileSync(join(root, file), copy);
   }
   writeBrowserFiles(root, out, pages);
-  return pages.length;
 }
+
+const [root = '', out = ''] = process.argv.slice(2);
+await buildSite(root, out);
