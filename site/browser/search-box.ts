@@ -2,7 +2,7 @@
 import { createSearch, type Result, termsOf, wordPattern } from './search.ts';
 import type { SearchEntry } from './search-entry.ts';
 
-const excerptLength = 170;
+const excerptLength = 140;
 
 function loadEntries(site: URL): Promise<readonly SearchEntry[]> {
   return new Promise((resolve, reject) => {
@@ -27,7 +27,8 @@ function excerpt(text: string, terms: readonly string[]): readonly (Node | strin
   );
   const first = matches[0]?.index ?? 0;
   const start = first < excerptLength / 2 ? 0 : text.lastIndexOf(' ', first - 30) + 1;
-  const end = start + excerptLength;
+  const nextBlank = text.indexOf(' ', start + excerptLength);
+  const end = nextBlank < 0 ? text.length : nextBlank;
   const parts: (Node | string)[] = start === 0 ? [] : ['… '];
   let done = start;
   for (const { 0: word, index } of matches.filter(({ index }) => index < end)) {

@@ -17,6 +17,8 @@ const bundledLicences = ['minisearch/LICENSE.txt', 'stemmer/license'];
 
 function configure(config: UserConfig, pages: readonly Page[], site: Site): void {
   config.setLibrary('md', markdown);
+  // Eleventy turns indented code blocks off.
+  config.amendLibrary('md', () => markdown.enable('code'));
   config.setTemplateFormats('md');
   config.addTemplate('_includes/page.11ty.js', {
     render: ({ source, content }: { readonly source: string; readonly content: string }): string =>

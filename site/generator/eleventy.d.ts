@@ -2,6 +2,7 @@
 declare module '@11ty/eleventy' {
   export interface UserConfig {
     setLibrary(engine: string, library: unknown): void;
+    amendLibrary(engine: string, amend: () => void): void;
     setTemplateFormats(formats: string): void;
     addTemplate(path: string, content: unknown, data?: object): void;
   }

@@ -58,7 +58,7 @@ export function layout(page: Page, content: string, { version, chapters }: Site)
 <header>
 <a id="home" href="${to('index.html')}">pgkeeper <span>${escapeHtml(version)}</span></a>
 <div id="search" role="search">
-<input type="search" placeholder="Search the manual (press /)" aria-label="Search the manual" autocomplete="off" spellcheck="false">
+<input type="search" placeholder="Search (press /)" aria-label="Search the manual" autocomplete="off" spellcheck="false">
 <div id="results" aria-live="polite" hidden></div>
 </div>
 <a id="to-contents" href="${to('index.html')}">Contents</a>

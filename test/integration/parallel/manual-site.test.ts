@@ -9,6 +9,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Page } from 'playwright-core';
 import { chromiumPath, startBrowser } from '../../support/browser.js';
 import { packageFolder } from '../../support/extension-files.js';
+import { manualBlocks } from '../../support/manual.js';
 import { attempt, scratchFolder, succeed } from '../../support/packaging.js';
 import { skipLoudly } from '../../support/skip.js';
 
@@ -90,6 +91,19 @@ test('the site', async (t) => {
       [...links].filter(([link]) => !isFound(link)),
       [],
     );
+  });
+
+  await t.test("shows the guide's commands as they are written, and copies one", async () => {
+    await page.goto(addressOf('guide.html'));
+    const shown = await page.locator('.command code').allTextContents();
+    assert.deepEqual(
+      shown,
+      manualBlocks('guide.md').map((block) => `${block}\n`),
+    );
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+    await page.getByRole('button', { name: 'Copy' }).nth(1).click();
+    await page.getByRole('button', { name: 'Copied' }).waitFor();
+    assert.equal(await page.evaluate('navigator.clipboard.readText()'), manualBlocks('guide.md')[1]);
   });
 
   await t.test('finds a task by the words that people type', async () => {
