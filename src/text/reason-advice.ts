@@ -412,7 +412,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'commits-left-behind': [
     "A removed node has commits that the current master lacks. The count includes pgkeeper's own commits.",
-    '[Save those commits](zones.md#the-way-back) before the node joins again.',
+    '[Save those commits](force-failover.md#bring-the-lost-hosts-back) before the node joins again.',
   ],
   'replica-took-over': [
     'A read replica took over while the first site still runs, so both sites accept writes.',
