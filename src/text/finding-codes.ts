@@ -8,7 +8,7 @@ const seeExplain = 'Run `pgkeeper explain` for details.';
 export const findingCodes: CodeTable = {
   failover: ['If the master failed now, the failover would be blocked, or might not work.', seeExplain],
   'former-master-runs': [
-    'A node that was removed as lost is running as a master.',
+    'A node that you removed because it was lost is running as a master again.',
     'Stop one of the two masters.',
   ],
   'no-master': ['The cluster has no master, so writes fail.', seeExplain],
@@ -28,7 +28,7 @@ export const findingCodes: CodeTable = {
   'elections-fail': ['A standby keeps failing to get elected.', "Read the log of that standby's worker."],
   'slow-election': ['A failover would take longer than usual.', seeExplain],
   'startup-grace': [
-    'The next master has just started, so a failover would first wait for `startup_grace` to pass.',
+    'The standby that would take over has just started, so a failover would first wait until `pg_keeper.startup_grace` has passed.',
     null,
   ],
   'apply-delay': ['A standby has `recovery_min_apply_delay` set, which can hold up a failover.', seeExplain],
@@ -50,12 +50,12 @@ export const findingCodes: CodeTable = {
     'End the sessions that the finding lists, or raise `max_connections` with `pgkeeper set`.',
   ],
   'role-limit': [
-    'The role of the workers or pools is at or near its `CONNECTION LIMIT`.',
+    'The database role of pgkeeper or its PgBouncer pools is at or near its `CONNECTION LIMIT`.',
     'Remove the limit with `ALTER ROLE`.',
   ],
   'few-wal-senders': [
     'So many WAL senders are in use that a standby may be unable to connect.',
-    'Stop the consumers that the finding lists, or raise `max_wal_senders`.',
+    'Stop the replication clients that the finding lists, or raise `max_wal_senders`.',
   ],
   'few-slots': [
     'A server has too few free replication slots to add or rebuild a node.',
@@ -75,12 +75,12 @@ export const findingCodes: CodeTable = {
     'Wait until the node streams, or the witness answers.',
   ],
   'without-lease': [
-    "The master's worker is down or cannot reach a majority, but the master [still runs](losing-a-worker.md).",
+    "The master's worker is down or cannot reach a majority of the servers, but the master [still runs](losing-a-worker.md).",
     "Start the master's worker, or repair its network.",
   ],
   lease: ['The master has too few votes to stay master.', "Read the log of the master's worker."],
   quorum: [
-    'The number of nodes and witnesses is too small or even, or the nodes disagree on the setting `quorum`.',
+    'The cluster has too few voting servers or an even number of them, or `pg_keeper.quorum` differs between nodes.',
     seeCheck,
   ],
   'two-strict-nodes': [
@@ -95,13 +95,16 @@ export const findingCodes: CodeTable = {
   registry: ["pgkeeper's tables are inconsistent, or do not match the servers.", seeCheck],
   unregistered: ['This server is not registered as a node.', 'Run `pgkeeper join` or `pgkeeper add-node`.'],
   node_name: ["A server's `pg_keeper.node_name` differs from its registered name.", seeCheck],
-  'shared-name': ['Two servers replicate under the same name.', 'Stop the server that is not the real node.'],
+  'shared-name': [
+    'Two servers replicate with the same `application_name`.',
+    'Stop the server that is not the real node.',
+  ],
   'archive-discarded': [
     '`archive_command` throws the WAL away, for example because it is `/bin/true`.',
     'Correct the command with `pgkeeper set`, and take a backup.',
   ],
   'standby-cannot-archive': [
-    'A standby could not archive WAL or take backups if it became master.',
+    'A standby would be unable to archive WAL or take backups if it became master.',
     'On that host, repair the mount, key or file shown in the error.',
   ],
   'unchecked-stream': [
@@ -211,7 +214,7 @@ export const findingCodes: CodeTable = {
     "End the transaction, or bring back the slot's consumer.",
   ],
   'many-subtransactions': [
-    'A transaction has over 64 subtransactions. A standby that starts now refuses connections until that transaction ends.',
+    'A transaction has over 64 subtransactions. A standby that starts meanwhile refuses connections until that transaction ends.',
     'Wait before you restart a standby. `pgkeeper restart` waits automatically.',
   ],
   'read-only-master': [

@@ -9,8 +9,8 @@ export const seeCheck = 'Run `pgkeeper check` for the fix.';
 
 export const guardCodes = {
   'guard-ends-server': [
-    "The master's worker did not renew the lease in time, so the guard kills PostgreSQL.",
-    'Find out whether the worker was stopped, hung or lost its majority. [`worker_grace`](losing-a-worker.md) gives the worker more time.',
+    "The master's worker did not renew its right to be master in time, so the guard process kills PostgreSQL.",
+    'Find out whether the worker was stopped, hung, or could not reach a majority of the servers. [`worker_grace`](losing-a-worker.md) gives the worker more time.',
   ],
   'guard-ended-server': [
     'The guard has killed PostgreSQL, which can now restart only as a standby.',
@@ -91,16 +91,16 @@ export const historyCodes = {
     'Check whether its host went down, stalled, or lost its network.',
   ],
   'silent-worker': [
-    "The old master's worker hung or was not running, so the guard killed PostgreSQL.",
+    "The old master's worker hung or was not running, so pgkeeper's guard process killed PostgreSQL.",
     "Read that worker's log. [`worker_grace`](losing-a-worker.md) gives a worker more time.",
   ],
   'lost-lease': [
-    "The old master's worker could not reach a majority in time.",
+    "The old master's worker could not reach a majority of the servers in time.",
     'Check the network between that host and the other nodes.',
   ],
   switchover: ['The master was changed on purpose, by a switchover.', null],
   'operator-failover': [
-    'An operator promoted a standby. `pgkeeper history` prints this as "manual failover".',
+    'An operator forced the failover with `pgkeeper failover` or `failover_here()`. `pgkeeper history` prints this reason as "manual failover".',
     null,
   ],
   upgrade: ['A major upgrade restarted the master. The same node stayed master.', null],

@@ -12,8 +12,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'replica-started': ['This server runs as a read replica, which does not vote.', null],
   'replica-follows': ['This read replica was told to stream from another server.', null],
   'replica-diverged': [
-    'A delayed or manually promoted read replica can no longer follow the master.',
-    "Save any data that you need from the replica. Then run `pgkeeper rejoin` on its host, which discards the replica's old state.",
+    'A read replica can no longer follow the master. The worker does not repair it, because the replica is delayed or was promoted by hand.',
+    "Save any data that you need from the replica. Then run `pgkeeper rejoin` on its host, which discards the replica's old data.",
   ],
   'replica-promoted': [
     'A read replica was promoted. Writes to that replica do not reach the cluster.',
@@ -30,7 +30,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'smart-shutdown': [
     'PostgreSQL is in a smart shutdown: it waits for clients to disconnect, and refuses new sessions.',
-    'Finish the shutdown with `pg_ctl stop -m fast`. A standby then stays down until you start it. See [A smart shutdown](failures.md#a-smart-shutdown).',
+    'Finish the shutdown with `pg_ctl stop -m fast`. If the server is a standby, it then stays down until you start it. See [A smart shutdown](failures.md#a-smart-shutdown).',
   ],
   'shutdown-escalated': [
     'A shutdown of PostgreSQL took too long, so the worker switched to a faster shutdown mode.',
@@ -54,7 +54,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'overload-ended': ['The master is no longer overloaded.', null],
   'renewal-late': [
-    'The master renewed its lease late. A longer delay could cause a failover.',
+    'The master was late in renewing its lease. A longer delay could cause a failover.',
     'Find out what stalled the hosts or the network, or [raise the failover timeout](settings.md#change-the-failover-timeout).',
   ],
   'server-unusable': [
@@ -87,7 +87,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'server-retire-failed': [
     'The worker cannot kill some processes of the former master, usually because they wait for a disk (state D).',
-    'Restart the host. The worker keeps its votes until those processes are gone, which blocks an election.',
+    'Restart the host. The worker blocks the election of a new master until those processes are gone.',
   ],
   'server-started': ['The worker restarted PostgreSQL as a standby.', null],
   'server-start-failed': [
@@ -104,11 +104,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'server-refuses': [
     "PostgreSQL runs but refuses the worker's connections, so the worker cannot manage it.",
-    'Depending on the error, free disk space, free connections, or correct the password.',
+    'Depending on the error, free up disk space, close some connections, or correct the password.',
   ],
   'server-back': ['The local PostgreSQL server answers again.', null],
   'master-suspected': [
-    'The master has stopped answering this standby, which now asks the other nodes about it.',
+    'The master has stopped answering this standby. The standby asks whether the other nodes can reach the master.',
     "If this happens often, check the master's load and the network.",
   ],
   'master-crashed': [
@@ -121,7 +121,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'master-back': ['The master answers again.', null],
   'master-without-lease': [
-    "The master's worker is down or cannot reach a majority. For now, the master still accepts commits that its standbys confirm.",
+    "The master's worker is down or cannot reach a majority of the servers. For now, the master still accepts commits that its standbys confirm.",
     "Start the master's worker, or repair its network. See [What happens when the worker dies](losing-a-worker.md).",
   ],
   'master-lease-back': ['The master has the votes of a majority again.', null],
@@ -129,7 +129,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'election-first': ['This standby is the best candidate to become master.', null],
   'election-waits': ['This standby waits to let a better candidate go first.', null],
   'election-aborted': [
-    'This standby stopped its election.',
+    'This standby gave up its attempt to become master.',
     'If the message says "priority 0 here" and no master is elected, see [There is no master](no-master.md).',
   ],
   'no-majority': [
@@ -149,30 +149,33 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'An operator promoted a standby with `pgkeeper failover`.',
     'Never start the lost servers with their old data unless they can reach the new master. Otherwise they could [elect a second master](force-failover.md).',
   ],
-  'peer-ahead': ['Another standby has more WAL than this candidate.', null],
-  'nodes-frozen': ['The other standbys now replicate from this candidate instead of the old master.', null],
+  'peer-ahead': ['This standby wants to become master, but another standby has more WAL.', null],
+  'nodes-frozen': [
+    'This standby is trying to become master, and the other standbys now replicate from it.',
+    null,
+  ],
   'election-blocked': [
     'No standby is promoted, because acknowledged commits may exist only on servers that are down.',
-    'Start one of the servers that the message waits for. `pgkeeper explain` shows [your other choices](no-master.md#acknowledged-commits-could-be-missing).',
+    'Start one of the servers that the message lists. `pgkeeper explain` shows [your other choices](no-master.md#acknowledged-commits-could-be-missing).',
   ],
   'election-left-behind': [
     'This standby is not promoted, because it was away for a long time while synchronous replication was off.',
-    "Bring the master's server back.",
+    'Get the old master running again.',
   ],
   'election-stale': [
     'This standby is not promoted, because it [has not caught up](rebuild.md#if-the-master-is-lost-during-a-copy) since a rewind or copy.',
-    "Bring the master's server back.",
+    'Get the old master running again.',
   ],
   'election-lagging': [
     'This standby is not promoted, because it may be further behind than [`max_failover_lag`](durability.md#limit-data-loss-with-asynchronous-replication) allows.',
-    "Bring the master's server back, or accept the loss with `pgkeeper failover`.",
+    'Get the old master running again, or accept the loss of commits with `pgkeeper failover`.',
   ],
   'election-outwaits': [
-    'The promotion waits until the old master must have stopped accepting commits. This wait is needed without synchronous replication, or when you accepted data loss.',
+    'The promotion is delayed until the old master can no longer accept commits. This wait is needed without synchronous replication, or when you accepted data loss.',
     null,
   ],
   'election-rivals': [
-    'The promotion waits, because a standby that disappeared during its own election may have been promoted. This happens only without synchronous replication.',
+    'This standby delays its promotion, because another standby became unreachable during an election and may already be master. This happens only without synchronous replication.',
     null,
   ],
   'fencing-command-failed': [
@@ -202,20 +205,20 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'lease-kept': ['This node won the votes of a majority again, and stays master.', null],
   'lease-lapsed': [
-    'The master could not renew the votes of a majority in time, so its lease expired.',
-    "Check the other nodes and the network, and whether the master's worker hung. [`worker_grace`](losing-a-worker.md) lets a master survive short gaps.",
+    'The master could not renew the votes of a majority in time, so its right to be master expired.',
+    "Check the other nodes and the network, and whether the master's worker hung. [`worker_grace`](losing-a-worker.md) keeps the master running through short interruptions.",
   ],
   'claim-failed': [
     'This server accepted writes but could not win a majority of the votes, so the worker stops it.',
     'If no other node has become master, check the network.',
   ],
   'master-behind': [
-    'A standby has WAL that the master lacks, so the master was [restored](restored-master.md) or lost writes. The worker stops the master, and the commits made since its restart are lost.',
+    'A standby has WAL that the master lacks, so the master must have been [restored](restored-master.md) or have lost writes. The worker stops the master. The commits made since the master restarted are lost.',
     'If no standby takes over, run `pgkeeper explain`.',
   ],
   'master-behind-seen': [
     'This standby does not stream, because the master has less WAL than the standby.',
-    "Stop the master, or start the master's worker, which will stop it.",
+    "Stop PostgreSQL on the master. Or start the master's worker, which then stops PostgreSQL.",
   ],
   'wal-differs': [
     'A standby has replayed WAL that the master lacks, so it cannot follow the master.',
@@ -228,7 +231,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   outvoted: ['An election took place without this master, so another node may be master now.', null],
   'rejoin-waits': [
-    'This node delays its rejoin, because the cluster would have no majority meanwhile.',
+    'This node waits before it [rejoins as a standby](rebuild.md), because too few servers would be left for a majority while it is down.',
     'Start the other servers. The node rejoins anyway after the failover timeout, or after 60 seconds if another node is rejoining.',
   ],
   'rejoin-started': ['The worker has started to bring this server back as a standby.', null],
@@ -238,17 +241,17 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   rejoined: ['This server is a standby again.', null],
   'wal-set-aside': [
-    'A former master had WAL that no other node received. The worker saved that WAL before the rejoin.',
+    'A former master had WAL that no other node received. The worker saved that WAL before turning the server into a standby.',
     'You can [inspect the saved WAL](rebuild.md#inspect-commits-that-only-the-old-master-had).',
   ],
   'wal-thrown-away': [
     'A former master had WAL that no other node received, and the worker could not save that WAL.',
-    "For next time, let PostgreSQL's user write to the data directory's parent, or raise `pg_keeper.lost_wal_limit`.",
+    "So that such WAL is saved in future, let PostgreSQL's user write to the data directory's parent, or raise `pg_keeper.lost_wal_limit`.",
   ],
   'wal-archived': ['The worker archived WAL segments that were missing from the archive.', null],
   'archive-gap': [
     'The WAL archive may have [a gap](wal-archive.md#a-gap-in-the-archive). Point-in-time recovery cannot get past a gap.',
-    'Take a new backup. If `backup_command` is set, the worker does so automatically.',
+    'Take a new backup. If `pg_keeper.backup_command` is set, the worker takes the backup automatically.',
   ],
   'backup-failed': [
     'A [scheduled backup](backup-schedule.md#scheduled-backups) failed, and will be retried.',
@@ -260,7 +263,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'backup-lost': [
     'Files that the newest backup depends on have disappeared from the repository. pgkeeper requests a full backup.',
-    'Stop whatever deletes files there. If you schedule backups yourself, take a full backup.',
+    'Stop whatever deletes files from the repository. If you schedule backups yourself, take a full backup.',
   ],
   'backup-damaged': [
     "The backup tool found damaged pages in the master's data.",
@@ -275,7 +278,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Look for interrupted runs in the table `pgkeeper.restore_tests`.',
   ],
   'clone-command-failed': [
-    '`clone_command` could not restore a backup, so the worker copies the master with `pg_basebackup` instead.',
+    '`pg_keeper.clone_command` could not fill this node from a backup, so the worker copies the master with `pg_basebackup` instead.',
     'Repair `clone_command`, or take [a new backup](copy-a-node.md).',
   ],
   'logical-slot-lost': [
@@ -312,9 +315,9 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Correct the setting as the message says.',
   ],
   'sync-change': ['The worker is changing which standbys are synchronous.', null],
-  'sync-changed': ['The change of the synchronous standbys is complete.', null],
+  'sync-changed': ['The worker has finished changing which standbys are synchronous.', null],
   'sync-change-abandoned': [
-    'The worker gave up changing the synchronous standbys, and retries after 5 seconds. Commits waited for at most 3 seconds.',
+    'The worker gave up changing which standbys are synchronous, and retries after 5 seconds. Commits waited for at most 3 seconds.',
     'If this repeats, look for a standby that does not flush its WAL, or end the session shown in the message.',
   ],
   'went-async': [
@@ -346,7 +349,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'standby-caught-up': ['A standby has caught up, and can be synchronous again.', null],
   'name-disputed': [
-    'Another server replicates under the name of a node, so that node cannot be a synchronous standby.',
+    "Another server replicates with a node's name as its `application_name`, so that node cannot be a synchronous standby.",
     'Stop the other server, or give it [its own name](failures.md#a-standbys-host-is-cloned).',
   ],
   'name-restored': ["The other server has stopped replicating under this node's name.", null],
@@ -370,18 +373,18 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Correct the password, certificate, `pg_hba.conf` or address, as the error says. `pgkeeper check` tests every connection.',
   ],
   'login-fails': [
-    "A worker's [test login](connections.md#trial-logins-and-end-dates) failed. Open connections still work, but a failover may fail.",
+    "A worker's periodic [test login](connections.md#trial-logins-and-end-dates) to a server failed. Open connections still work, but a failover may fail.",
     'Correct the error shown in the message.',
   ],
   'failover-at-risk': [
     'A standby has a fault that could make a failover fail.',
     'Run `pgkeeper check` for the fix. The view [`pgkeeper.health`](sql.md#health-and-the-next-master) shows whether a failover would still work.',
   ],
-  'failover-risk-ended': ["A standby's fault that endangered a failover is gone.", null],
+  'failover-risk-ended': ['A standby no longer has the fault that could have made a failover fail.', null],
   'login-works': ["The worker's test login succeeds again.", null],
   'expires-soon': [
     'A certificate or password that the cluster uses expires soon.',
-    'Renew it before new connections start to fail. After you replace a certificate, reload PostgreSQL.',
+    'Renew the certificate or password before new connections start to fail. After you replace a certificate, reload PostgreSQL.',
   ],
   'expiry-ended': ['A certificate or password is no longer about to expire.', null],
   'address-changed': [
@@ -411,15 +414,15 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Start the worker again, or see [how to take a host down](host-maintenance.md).',
   ],
   'commits-left-behind': [
-    "A removed node has commits that the current master lacks. The count includes pgkeeper's own commits.",
+    'A removed node has commits that the current master lacks. Some of those commits may come from pgkeeper itself.',
     '[Save those commits](force-failover.md#bring-the-lost-hosts-back) before the node joins again.',
   ],
   'replica-took-over': [
-    'A read replica took over while the first site still runs, so both sites accept writes.',
+    'A read replica at your second site became master while the first site still runs, so both sites accept writes.',
     '[Choose one site](second-site.md#when-both-sites-run), and stop the other.',
   ],
   'removed-master-runs': [
-    'A node that was removed as lost is running as a master, so two masters may accept writes.',
+    'A node that you removed because it was lost is running as a master again, so two masters may accept writes.',
     '[Choose one site](second-site.md#when-both-sites-run), and stop the other.',
   ],
   'site-replaced': [
@@ -428,7 +431,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   removed: [
     "The worker cannot find its node in pgkeeper's tables, so it does not manage the server.",
-    'If you [removed the node](remove-node.md), stop its worker. If a privilege is missing, run `deploy/grants.sql` on the master.',
+    'If you [removed the node](remove-node.md), stop its worker. If the role `pgkeeper` has lost a privilege, run `deploy/grants.sql` on the master.',
   ],
   'switchover-started': ['A switchover has started.', null],
   'target-warmed': ['The standby has warmed its cache before the switchover.', null],
@@ -470,20 +473,20 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'cluster-resumed': ['The pause has ended, and automatic failover is on again.', null],
   'pause-overruled': [
-    'The master failed during a pause, and an operator allowed this standby to take over.',
+    'The master failed while automatic failover was paused, and an operator allowed this standby to take over.',
     'Afterwards, check in `pgkeeper status` whether the cluster is still paused.',
   ],
   'lease-lapsed-paused': [
-    'The master lost its majority during a [pause](pause.md). It stays master, because a paused cluster promotes no standby.',
+    'The master lost contact with a majority of the servers while automatic failover was [paused](pause.md). The node stays master, because a paused cluster promotes no standby.',
     'Check the other nodes and witnesses.',
   ],
   'server-left-alone': [
-    'PostgreSQL is down, and the worker does not start it during maintenance or a pause.',
+    'PostgreSQL is down, and the worker does not start it, because the node is in maintenance or the cluster is paused.',
     'When your work is done, start the server, or end the maintenance or pause.',
   ],
   'crash-recovery': [
     'A PostgreSQL process crashed, so the server ended all sessions and ran crash recovery.',
-    'The PostgreSQL log shows the process and its statement. After signal 9, check the kernel log for a lack of memory.',
+    'The PostgreSQL log shows the process and its statement. If the process was killed by signal 9, check the kernel log for a lack of memory.',
   ],
   'failed-over': [
     'A failover has finished: a standby is the new master.',
@@ -492,7 +495,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'cluster-whole': ['The cluster is healthy again after a fault.', null],
   'finding-lasts': [
     'A problem or warning has lasted long enough to send [an alert](alerts.md).',
-    "Apply the fix in the message. Your `event_command` gets the finding's own code in `PGKEEPER_FINDING`.",
+    'Apply the fix in the message. Your `event_command` gets the code of the problem or warning in `PGKEEPER_FINDING`.',
   ],
   'finding-ended': ['A problem or warning that caused an alert has ended.', null],
   'test-page': ['Somebody sent a test alert with `pgkeeper test-page`.', null],
