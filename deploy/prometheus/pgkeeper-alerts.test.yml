@@ -419,7 +419,7 @@ tests:
           - exp_labels: { severity: warning, code: expires-soon, cluster_name: 'c', kind: 'server-certificate', subject: 'n1' }
             exp_annotations:
               summary: 'In cluster c, the server-certificate of n1 expires within 30 days.'
-              description: 'New connections fail once it has expired. Renew it, and reload PostgreSQL. pgkeeper check shows the date.'
+              description: 'New connections fail once it has expired. pgkeeper check shows the date, and how to renew it.'
       - alertname: PgkeeperExpiresSoon
         eval_time: 13m
         exp_alerts: []

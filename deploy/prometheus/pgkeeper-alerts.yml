@@ -339,7 +339,7 @@ groups:
           code: expires-soon
         annotations:
           summary: 'In cluster {{ $labels.cluster_name }}, the {{ $labels.kind }} of {{ $labels.subject }} expires within 30 days.'
-          description: 'New connections fail once it has expired. Renew it, and reload PostgreSQL. pgkeeper check shows the date.'
+          description: 'New connections fail once it has expired. pgkeeper check shows the date, and how to renew it.'
 
       # The findings for which an alert above is pending or firing. If you remove that alert, the rules below take over.
       - record: pgkeeper:covered_finding

@@ -384,7 +384,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'login-works': ["The worker's test login succeeds again.", null],
   'expires-soon': [
     'A certificate or password that the cluster uses expires soon.',
-    'Renew the certificate or password before new connections start to fail. After you replace a certificate, reload PostgreSQL.',
+    'Renew the certificate or password before new connections start to fail. [Rotate certificates](rotate-certificates.md) has the steps for PostgreSQL and for the pool.',
   ],
   'expiry-ended': ['A certificate or password is no longer about to expire.', null],
   'address-changed': [

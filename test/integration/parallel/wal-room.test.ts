@@ -81,7 +81,7 @@ describe('three nodes with 384 MB for WAL', { concurrency: false, skip: whyNoSma
     await n3.worker.untilDecision('rejoined', since, 180_000);
     await disks.three.untilAllVote(n1.name);
     for (const node of [n1, n2]) await untilHolding(node, 'pgkeeper_node_n3');
-    await untilPrinted(n1, ['status'], /^(?!.*given up)/);
+    await untilPrinted(n1, ['status'], /^(?!.*(no longer keeps WAL|given up))/);
     await disks.three.untilStreamingBySlot();
   });
 

@@ -70,6 +70,12 @@ test('without a master or a candidate, explain names the failover to a node in m
   assert.match(wayOut({ n1: lost }, 'n2', 'n3'), /pgkeeper failover n2 --despite-maintenance/);
   const fenced = { observation: { inRecovery: true, fenced: true } };
   assert.match(wayOut({ n1: fenced, n2: fenced, n3: fenced }, 'n1'), /failover n1 --despite-maintenance/);
+  assert.match(wayOut({ n1: lost, n2: { state: null } }, 'n2', 'n3'), /failover n3 --despite-maintenance/);
+  assert.equal(wayOut({ n1: lost, n3: { state: null } }, 'n2'), 'start the worker of n3');
+  assert.match(
+    wayOut({ n1: lost, n3: lost }, 'n2'),
+    /^bring back .* n2 --despite-maintenance --dry-run shows/,
+  );
   assert.equal(wayOut({}, 'n2', 'n3'), '');
   assert.equal(wayOut({ n1: lost }, 'n2'), '');
 });

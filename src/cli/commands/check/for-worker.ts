@@ -68,7 +68,8 @@ async function hostFindings(
 ): Promise<readonly Finding[]> {
   const { dataDirectory } = settings;
   const postmaster = dataDirectory === null ? null : await postmasterHere(session, dataDirectory);
-  const { inRecovery, registry } = (await pollAsked(session)).observation;
+  const { inRecovery, registry } =
+    postmaster === null ? { inRecovery: false, registry: null } : (await pollAsked(session)).observation;
   return runInOrder(ofEveryHost, { session, settings, name, postmaster, inRecovery, registry });
 }
 
@@ -90,8 +91,8 @@ async function clusterFindings(
   const { inRecovery } = facts;
   const input = { session, settings, name, postmaster: null, inRecovery, registry: cluster.registry };
   const findings = [
-    ...(await runInOrder(ofMaster, { ...input, facts, cluster, peers, unread: [] })),
     ...diagnose({ cluster, servers, moveFacts }).findings,
+    ...(await runInOrder(ofMaster, { ...input, facts, cluster, peers, unread: [] })),
   ].filter(({ node, topic }) => !known.some((one) => one.node === node && one.topic === topic));
   return { findings: [...failed, ...withRightsOnce(findings)], isPartial };
 }

@@ -9,6 +9,7 @@ import {
   heldByMaster,
   masterOf,
   nodeOf,
+  workerStateOf,
 } from '../../polls/cluster-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
@@ -22,22 +23,31 @@ export function wayOutOf(
   first: string | undefined,
   waitsForLost: boolean,
 ): string | null {
-  if (first === undefined) return neverPromoted(cluster)?.fix ?? maintenanceFix(cluster);
-  if (!waitsForLost) return null;
-  const missing = missingCommitsText(cluster, first);
+  if (first === undefined) return neverPromoted(cluster)?.fix ?? maintenanceFix(cluster, waitsForLost);
+  return waitsForLost ? lostServersFix(cluster, first, '--dry-run') : null;
+}
+
+function lostServersFix(cluster: ClusterPoll, name: string, options: string): string {
+  const missing = missingCommitsText(cluster, name);
   const warning = silentMasterWarning(cluster);
-  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${first} --dry-run shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}${warning === null ? '' : `. ${warning}`}`;
+  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${name} ${options} shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}${warning === null ? '' : `. ${warning}`}`;
 }
 
 /** Only a master can end a maintenance. Without one, such a node leads only on a failover request. */
-function maintenanceFix(cluster: ClusterPoll): string | null {
+function maintenanceFix(cluster: ClusterPoll, waitsForLost: boolean): string | null {
   if (masterOf(cluster) !== null) return null;
   const { registry } = cluster;
-  const names = answeringNodes(cluster)
-    .map(({ voter }) => voter.name)
-    .filter((name) => isInMaintenance(registry, name));
-  const name = names.find((one) => one === registry.master) ?? names[0];
+  const answering = answeringNodes(cluster).map(({ voter }) => voter.name);
+  const hasWorker = (one: string): boolean => workerStateOf(cluster, one) !== null;
+  const names = answering.filter((one) => isInMaintenance(registry, one) && hasWorker(one));
+  const name =
+    names.find((one) => one === registry.master) ??
+    names.find((one) => missingCommitsText(cluster, one) === null) ??
+    names[0];
   if (name === undefined) return null;
+  if (waitsForLost) return lostServersFix(cluster, name, '--despite-maintenance --dry-run');
+  const idle = answering.find((one) => !isInMaintenance(registry, one) && !hasWorker(one));
+  if (idle !== undefined) return `start the worker of ${idle}`;
   return `${name} is in maintenance; if nobody works on its server: pgkeeper failover ${name} --despite-maintenance`;
 }
 
