@@ -264,6 +264,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     poolClosing: new PoolClosing({ ...common, managedPool: () => parts.proxyUpdates.pool }),
     proxyUpdates: new ProxyUpdates({
       ...common,
+      onNewCertificate: () => parts.logins.soon(),
       onChange,
       onReload: () => {
         parts.poolBalancer.renewSessions();
@@ -395,6 +396,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     logins: new LoginWatch({
       ...common,
+      listenerDates: () => [...common.listenerDates(), ...parts.proxyUpdates.endDates],
       readiness: () => parts.readiness.report,
       warnings: () => ({
         ...parts.checks.report,

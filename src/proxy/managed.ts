@@ -15,6 +15,7 @@ export const workerFiles = {
   haproxy: join(workerFolder, 'haproxy.cfg'),
   poolSettings: join(workerFolder, 'pool-settings.ini'),
   poolRules: join(workerFolder, 'pool-rules.conf'),
+  serverCa: join(workerFolder, 'servers.crt'),
   nodes: join(workerFolder, 'nodes.json'),
 } as const;
 

@@ -18,6 +18,7 @@ export interface EndDate {
     | 'ca-certificate'
     | 'client-certificate'
     | 'http-certificate'
+    | 'pool-certificate'
     | 'crl'
     | 'password';
   /** The server that sends the certificate, the file, or the role. */
@@ -46,6 +47,7 @@ export function endDateName({ kind, subject }: EndDate): string {
     'ca-certificate': `the CA certificate in ${subject}`,
     'client-certificate': `the client certificate in ${subject}`,
     'http-certificate': `the HTTP listener's certificate from ${subject}`,
+    'pool-certificate': `the pool's certificate in ${subject}`,
     crl: `the certificate revocation list in ${subject}`,
     password: `the password of role ${subject}`,
   }[kind];

@@ -83,7 +83,7 @@ export function planFiles(
       ? null
       : managedFiles(request, found, {
           pools: poolCountOf(request, found, saved),
-          verifiesServers: Boolean(found.serverCa),
+          serverCa: found.serverCa ?? '',
         });
   const heading = [managed === null ? writtenBy : `${proxyMark}. Run it with --install to change an option.`];
   const cfg =

@@ -298,6 +298,30 @@ describe('managed proxies', {
   });
 
   cluster.step(
+    "the pool follows the nodes' CA file, and the end of its own certificate is a finding",
+    async () => {
+      const roots = join(tls, 'roots.crt');
+      const pemOf = (name: string) => readFileSync(join(tls, name), 'utf8');
+      writeFileSync(roots, pemOf('ca.crt'));
+      await master.server.query(
+        `update pgkeeper.node_info set conninfo = conninfo || ' sslmode=verify-ca sslrootcert=${roots}'`,
+      );
+      await cluster.untilSettled('n1');
+      const files = ['--tls-cert', join(tls, 'server.crt'), '--tls-key', join(tls, 'server.key')];
+      await run(0, ['proxy-config', '--install', ...files]);
+      await underLoad(async () => {
+        const both = pemOf('ca.crt') + pemOf('other.crt');
+        writeFileSync(roots, both);
+        await until('the pool has both CAs', () => host.read(workerFiles.serverCa) === both, minuteMs, 500);
+        await cluster.untilPrinted(master, 'status', /the pool's certificate in \S+ expires.*--tls-cert/);
+      });
+      assert.ok(
+        host.read(workerFiles.poolSettings)?.includes(`server_tls_ca_file = ${workerFiles.serverCa}`),
+      );
+    },
+  );
+
+  cluster.step(
     'HAProxy learns of a new node, and a session from before that reload ends with its frozen master',
     async () => {
       const early = await connect(ports.write);

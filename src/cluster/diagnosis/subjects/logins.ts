@@ -127,5 +127,7 @@ function renewalOf({ kind }: EndDate, place: string): string {
   if (kind === 'password') return "as a superuser: ALTER ROLE ... VALID UNTIL a later time, or 'infinity'";
   if (kind === 'server-certificate')
     return 'renew what its ssl_cert_file and ssl_ca_file hold, and reload that server';
+  if (kind === 'pool-certificate')
+    return `${place}, run: pgkeeper proxy-config --install --tls-cert FILE --tls-key FILE`;
   return `renew that file ${place}, and reload the server there`;
 }

@@ -4,9 +4,12 @@
  */
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import { readFailureOf } from '../../../cluster/polls/read-failure.js';
+import { keywordOf } from '../../../core/formats/conninfo.js';
 import type { Logger } from '../../../logging.js';
+import { datesOf, type EndDate, parseCertificates } from '../../../postgres/client/end-dates.js';
 import { queryRows } from '../../../postgres/registry/cluster-settings.js';
 import type { FailedCheck } from '../../../postgres/reports/worker-report.js';
 import { findMaster } from '../../../process/known-nodes.js';
@@ -66,6 +69,7 @@ export interface ProxyUpdatesOptions {
   readonly onChange: () => void;
   /** HAProxy may have been reloaded. */
   readonly onReload: () => void;
+  readonly onNewCertificate: () => void;
 }
 
 export class ProxyUpdates {
@@ -73,6 +77,8 @@ export class ProxyUpdates {
   isManaging = false;
   pool: PoolLimits | null = null;
   faults: readonly FailedCheck[] = [];
+  /** Of the pool's certificate. That is a copy, which a renewal of the original leaves as it is. */
+  endDates: readonly EndDate[] = [];
   /** The last one that was found. */
   masterConninfo = '';
   readonly #options: ProxyUpdatesOptions;
@@ -86,13 +92,14 @@ export class ProxyUpdates {
   }
 
   async run(withSession: WithSession): Promise<Next> {
-    const { situation, logger, onChange } = this.#options;
-    const saved = await this.#savedOptions();
+    const { server, situation, logger, onChange } = this.#options;
+    const { folder, saved } = await this.#installation();
     if (this.isManaging !== (saved !== null)) {
       [this.isManaging, this.pool, this.faults] = [saved !== null, null, []];
       this.#last = { inputs: '', until: 0 };
       onChange();
     }
+    await this.#readEndDates(folder);
     const { view, state } = situation();
     if (saved === null || view.masterLeaves || state.name === 'standby:electing') return 'idle';
     const ofCluster = await this.#readInputs(withSession).catch((error: unknown) => {
@@ -100,7 +107,11 @@ export class ProxyUpdates {
       if (['denied', 'broken'].includes(readFailureOf(error).cause)) throw error;
     });
     if (ofCluster === undefined) return 'idle';
-    const inputs = async (): Promise<string> => `${ofCluster} ${saved} ${await fileStamps()}`;
+    // The pool must trust a new CA before a server has a certificate from it.
+    const caFiles = server.nodes().flatMap(({ conninfo }) => keywordOf(conninfo, 'sslrootcert') ?? []);
+    const caStamps = await fileStamps(caFiles);
+    const inputs = async (): Promise<string> =>
+      `${ofCluster} ${saved} ${caStamps} ${await fileStamps(Object.values(workerFiles))}`;
     const hasChanged = (await inputs()) !== this.#last.inputs;
     if (!hasChanged && performance.now() < this.#last.until) return 'idle';
     const result = await this.#update();
@@ -135,21 +146,29 @@ export class ProxyUpdates {
     onChange();
   }
 
-  /** The text of root's options. Null unless they hand the proxies to this worker. */
-  async #savedOptions(): Promise<string | null> {
+  async #readEndDates(folder: string): Promise<void> {
+    const path = join(folder, 'pool.crt');
+    const pem = this.pool === null ? '' : await readText(path);
+    const dates = datesOf('pool-certificate', path, parseCertificates(pem));
+    if (isDeepStrictEqual(dates, this.endDates)) return;
+    this.endDates = dates;
+    this.#options.onNewCertificate();
+  }
+
+  /** `saved` is the text of root's options. It is null unless they hand the proxies to this worker. */
+  async #installation(): Promise<{ readonly folder: string; readonly saved: string | null }> {
     const { worker, settings } = this.#options;
     const { dataDirectory } = settings();
-    if (dataDirectory === null || worker.isDrill()) return null;
-    const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
-    const dropIn = await read(haproxyService.dropIn);
+    if (dataDirectory === null || worker.isDrill()) return { folder: '', saved: null };
+    const dropIn = await readText(haproxyService.dropIn);
     const folder = installedProxyFolder(() => dropIn);
-    const text = await read(join(folder, savedFileName));
+    const text = await readText(join(folder, savedFileName));
     const manager = managerIn(text);
-    if (manager === null) return null;
+    if (manager === null) return { folder, saved: null };
     const [named, own] = await Promise.all(
       [manager, dataDirectory].map((path) => realpath(path).catch(() => path)),
     );
-    return named === own ? text : null;
+    return { folder, saved: named === own ? text : null };
   }
 
   /** The pool also serves clients while this node's own server is down, and the worker then knows no master. */
@@ -183,12 +202,14 @@ export class ProxyUpdates {
   }
 }
 
+const readText = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
+
 /** Shows an edited or removed file. */
-async function fileStamps(): Promise<string> {
+async function fileStamps(paths: readonly string[]): Promise<string> {
   const stampOf = (path: string): Promise<string> =>
     stat(path).then(
       ({ ino, ctimeMs }) => `${ino}:${ctimeMs}`,
       () => 'missing',
     );
-  return (await Promise.all(Object.values(workerFiles).map(stampOf))).join();
+  return (await Promise.all(paths.map(stampOf))).join();
 }

@@ -261,7 +261,7 @@ async function filesOf(
   const config = await configWrite(service, texts[0] ?? '', ownHashes);
   const hash = hashOf(JSON.stringify(texts));
   const isOfPool = (path: string): boolean =>
-    path === workerFiles.poolSettings || path === workerFiles.poolRules;
+    [workerFiles.poolSettings, workerFiles.poolRules, workerFiles.serverCa].includes(path);
   const ofWorker = [...(files.managed?.texts ?? [])].flatMap(([path, text]): readonly FileWrite[] =>
     manager !== null && isOfPool(path) === (service === poolService)
       ? [{ path, text, access: { mode: 0o644 }, asUser: manager.owner }]
@@ -310,8 +310,10 @@ async function preparePool(unit: Unit, context: Context): Promise<PoolProgram> {
   const oldPassword = passwordInUserlist(readFileOrEmpty(join(request.folder, 'userlist.txt'))) ?? password;
   const running = unit.pid === null ? null : await inspectPool(unit.pid, ini, [password, oldPassword]);
   const action = actionFor(unit, isLoaded, Boolean(running?.whyRestart));
+  // The worker's file is not in place yet, and root's has the same certificates.
+  const trial = ini.replace(workerFiles.serverCa, () => join(request.folder, 'servers.crt'));
   if (action !== 'none')
-    await validatePool(unit, user, request.folder, new Map(files.contents).set('pgbouncer.ini', ini));
+    await validatePool(unit, user, request.folder, new Map(files.contents).set('pgbouncer.ini', trial));
   const login = consoleLogin(consoleAt({ ...place, host: reachableHost(host) }), password);
   return { ...rest, unit, action, places: [place], running, ini, login };
 }

@@ -138,7 +138,7 @@ async function planUpdate(conninfo: string, request: ProxyRequest, saved: Saved)
   const rootsIni = readFileOrEmpty(join(request.folder, 'pgbouncer.ini'));
   const files = managedFiles(request, found, {
     pools: poolCountOf(request, found, saved),
-    verifiesServers: iniSettings(rootsIni).has('server_tls_ca_file'),
+    serverCa: iniSettings(rootsIni).has('server_tls_ca_file') ? currentServerCa(request, found) : '',
   });
   const host = reachableHost(await listenAddressOf(request.bind, null));
   const console = request.poolPort === null ? null : consoleAt({ host, port: request.poolPort });
@@ -159,6 +159,13 @@ async function planUpdate(conninfo: string, request: ProxyRequest, saved: Saved)
             ini: withIncluded(rootsIni, files),
           },
   };
+}
+
+/** While the nodes' own file cannot be read, the pool keeps the certificates that it has. */
+function currentServerCa({ folder }: ProxyRequest, { serverCa }: Inspection): string {
+  return (
+    serverCa || (readFileOrEmpty(workerFiles.serverCa) || readFileOrEmpty(join(folder, 'servers.crt'))).trim()
+  );
 }
 
 function formerNodes(): readonly ProxyNode[] {

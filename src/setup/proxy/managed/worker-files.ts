@@ -24,8 +24,8 @@ export interface ManagedFiles {
 export interface PoolFacts {
   /** The pools that share max_connections. */
   readonly pools: number;
-  /** The pool has a file with the servers' certificates. */
-  readonly verifiesServers: boolean;
+  /** The certificates with which the pool verifies the servers. Empty if it does not verify them. */
+  readonly serverCa: string;
 }
 
 const checksumOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
@@ -63,7 +63,7 @@ export function managedFiles(request: ProxyRequest, found: Inspection, pool: Poo
 
 function poolFiles(
   { facts, failoverMs }: Inspection,
-  { verifiesServers }: PoolFacts,
+  { serverCa }: PoolFacts,
   sessions: number,
 ): readonly (readonly [string, string])[] {
   const { authType, tlsMode, rules } = poolAccessOf(facts);
@@ -73,10 +73,12 @@ function poolFiles(
     heading(`PgBouncer reads ${path}.`)
       .map((line) => `${sign} ${line}\n`)
       .join('');
+  const verifiesServers = serverCa !== '';
+  const verification = `verify-ca\nserver_tls_ca_file = ${workerFiles.serverCa}`;
   const settings = `auth_type = ${authType}
 auth_hba_file = ${workerFiles.poolRules}
 client_tls_sslmode = ${tlsMode}
-server_tls_sslmode = ${verifiesServers ? 'verify-ca' : requiresTls(facts) ? 'require' : 'prefer'}
+server_tls_sslmode = ${verifiesServers ? verification : requiresTls(facts) ? 'require' : 'prefer'}
 ; A login may wait for a free session as long as a query does.
 server_connect_timeout = ${waitSeconds}
 client_login_timeout = ${waitSeconds}
@@ -84,8 +86,9 @@ client_login_timeout = ${waitSeconds}
 max_db_connections = ${perDatabase}
 default_pool_size = ${sessionsPerRole(perDatabase)}
 `;
-  const mark = `; The checksum shows which files the running pool has loaded.\nserver_check_query = select 1 -- ${checksumOf(settings + rules.join())}\n`;
+  const mark = `; The checksum shows which files the running pool has loaded.\nserver_check_query = select 1 -- ${checksumOf(settings + rules.join() + serverCa)}\n`;
   return [
+    ...(verifiesServers ? [[workerFiles.serverCa, `${serverCa}\n`] as const] : []),
     [workerFiles.poolRules, comment('#', workerFiles.poolRules) + rules.map((line) => `${line}\n`).join('')],
     [workerFiles.poolSettings, comment(';', workerFiles.poolSettings) + settings + mark],
   ];
