@@ -32,7 +32,7 @@ const withApplications = jobs.filter(({ name }) => name.startsWith('hosts/applic
 const withLibraries = jobs.filter(({ name }) => name.startsWith('hosts/libraries'));
 const onHosts = jobs.filter((job) => ![...withApplications, ...withLibraries].includes(job));
 const onDebian13 = onHosts.filter(({ name }) =>
-  /^hosts\/(guide|growth|growth-last-release|whole-restore|lifecycle|last-release|idle-cost|pools|removed-units)$/.test(
+  /^hosts\/(guide|growth|growth-last-release|whole-restore|lifecycle|last-release|idle-cost|pools|removed-units|routine-tasks)$/.test(
     name,
   ),
 );

@@ -26,7 +26,7 @@ const tryIp = (words: string) => spawnSync('ip', words.split(' '));
 
 export class SystemdHost {
   readonly name: string;
-  readonly host: string;
+  host: string;
   readonly port = 5432;
   readonly #number: number;
   readonly #folder: string;
@@ -124,6 +124,15 @@ export class SystemdHost {
     await this.untilBooted();
   }
 
+  /** Replaces the host's address, also in its /etc/hosts. From any subnet, it still reaches this machine's first address. */
+  async moveTo(address: string) {
+    const { host: old, name } = this;
+    await this.run(`set -e; ip address del ${old}/24 dev eth0; ip address add ${address}/24 dev eth0
+      ip route replace ${network}.254 dev eth0
+      sed -i 's/^${old} ${name}$/${address} ${name}/' /etc/hosts`);
+    this.host = address;
+  }
+
   /** Cuts this host off from all others and from the clients, or connects it again. */
   setLink(state: 'up' | 'down') {
     ip(`link set ${this.#namespace} ${state}`);
@@ -169,6 +178,9 @@ export class SystemdHost {
     return text.trim();
   }
 }
+
+/** Gives this machine an address in a further subnet of the hosts' bridge, such as 10.82.1. */
+export const addSubnet = (subnet: string) => void ip(`addr add ${subnet}.254/24 dev ${bridge}`);
 
 /** Boots `count` hosts, and removes them when the process exits. `share` is /srv/share on each. */
 export async function bootHosts(count: number, prefix = 'n') {
