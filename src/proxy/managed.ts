@@ -38,6 +38,15 @@ export function managerIn(savedText: string): string | null {
   }
 }
 
+/** Whether root's saved options record a running PgBouncer. */
+export function hasPoolIn(savedText: string): boolean {
+  try {
+    return 'pgbouncer' in JSON.parse(savedText).installation.loaded;
+  } catch {
+    return false;
+  }
+}
+
 /** What the pool's files allow. The worker lowers the settings of the running pool while several databases are busy. */
 export interface PoolLimits {
   /** Its console, without the password. */

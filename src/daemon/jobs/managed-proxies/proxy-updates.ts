@@ -17,6 +17,7 @@ import type { LocalServer } from '../../../process/own-server.js';
 import { describeFailure, runProgram } from '../../../process/run-command.js';
 import { haproxyService, installedProxyFolder } from '../../../process/systemd/proxy-units.js';
 import {
+  hasPoolIn,
   managerIn,
   type PoolLimits,
   requestVariable,
@@ -99,7 +100,7 @@ export class ProxyUpdates {
       this.#last = { inputs: '', until: 0 };
       onChange();
     }
-    await this.#readEndDates(folder);
+    await this.#readEndDates(folder, saved !== null && hasPoolIn(saved));
     const { view, state } = situation();
     if (saved === null || view.masterLeaves || state.name === 'standby:electing') return 'idle';
     const ofCluster = await this.#readInputs(withSession).catch((error: unknown) => {
@@ -146,9 +147,9 @@ export class ProxyUpdates {
     onChange();
   }
 
-  async #readEndDates(folder: string): Promise<void> {
+  async #readEndDates(folder: string, hasPool: boolean): Promise<void> {
     const path = join(folder, 'pool.crt');
-    const pem = this.pool === null ? '' : await readText(path);
+    const pem = hasPool ? await readText(path) : '';
     const dates = datesOf('pool-certificate', path, parseCertificates(pem));
     if (isDeepStrictEqual(dates, this.endDates)) return;
     this.endDates = dates;
