@@ -8,6 +8,7 @@ const servers = (...names) => names.map((name) => `integration/servers/${name}`)
 
 /** The files that test a folder beyond the unit tests. The longest matching beginning of a path decides. */
 export const testsOfFolders = {
+  'site/': parallel('manual-site'),
   'deploy/helm/': parallel('chart-values', 'chart-scripts'),
   'extension/src/': mainPaths.gate,
   'extension/': [...mainPaths.registry, ...servers('registry-upgrade', 'registry-rights')],

@@ -1,4 +1,4 @@
-// The files that every run of `npm test -- --ci` has. They guard the two guarantees, the upgrades and the manual.
+// The files that every run of `npm test -- --ci` has. They guard the two guarantees and the upgrades.
 // Each is named, so that a new file does not join them by its folder. Their time is taken from the files that run in turn.
 
 const inFolder = (folder, names) => names.split(/\s+/).map((name) => `${folder}/${name}`);
@@ -6,7 +6,7 @@ const inFolder = (folder, names) => names.split(/\s+/).map((name) => `${folder}/
 export const alwaysInCi = [
   ...inFolder('simulation', 'failover-cost new-epoch new-desired-sync scenarios spin/protocol storms'),
   ...inFolder('faults', 'busy-master'),
-  ...inFolder('integration/parallel', 'major-upgrade manual-site rolling-upgrade'),
+  ...inFolder('integration/parallel', 'major-upgrade rolling-upgrade'),
   ...inFolder(
     'integration/serial',
     'epoch-record gate-cluster guard guard-process kill later-timeline lost-disk notices partitions',

@@ -8,7 +8,7 @@ import { howTo } from '../../../text/platform-advice.js';
 import { answered, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import type { Advice, Condition } from '../finding.js';
 import { condition, type Finding, findingOf } from '../finding.js';
-import { newAddressAdvice } from '../new-address-advice.js';
+import { setAddressAdvice } from '../new-address-advice.js';
 
 export function hostConditionsOf(cluster: ClusterPoll, name: string): readonly HostCondition[] {
   const notices = [...cluster.nodes, ...(cluster.replicas ?? [])].flatMap(({ poll }) =>
@@ -37,11 +37,11 @@ export function startFailureOf(cluster: ClusterPoll, name: string): Advice | nul
 }
 
 /** Null unless the worker reports that its server cannot be reached at its registered address. `text` continues the server's name. */
-export function listenFailureOf(cluster: ClusterPoll, { name, kind, conninfo }: Voter): Advice | null {
+export function listenFailureOf(cluster: ClusterPoll, { name, conninfo }: Voter): Advice | null {
   const conditions = hostConditionsOf(cluster, name);
   if (!conditions.includes('no-address') && !conditions.includes('not-listening')) return null;
   const { host } = parseTarget(conninfo);
-  const moved = `If it has moved, ${newAddressAdvice(cluster, kind)}`;
+  const moved = `If it has moved, ${setAddressAdvice}`;
   return conditions.includes('no-address')
     ? {
         text: `runs, but its host lacks the registered address ${host}`,

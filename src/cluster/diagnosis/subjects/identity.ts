@@ -4,7 +4,7 @@ import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, answeringNodes, masterOf } from '../../polls/cluster-poll.js';
 import type { Finding } from '../finding.js';
 import { about, condition, findingOf, nodeFinding, problemOf } from '../finding.js';
-import { newAddressAdvice } from '../new-address-advice.js';
+import { setAddressAdvice } from '../new-address-advice.js';
 
 const unregistered = condition('unregistered', 'warning', 'registry', 'none', ['status', 'explain']);
 const secondWritable = condition('second-writable', 'problem', 'streaming', 'polled');
@@ -79,7 +79,7 @@ function nameFindings(cluster: ClusterPoll): readonly Finding[] {
             'node_name',
             `pg_keeper.node_name is '${poll.observation.nodeName}' there, but it is registered as "${name}"`,
             cluster.nodes.some(({ voter }) => voter.name === poll.observation.nodeName)
-              ? `its conninfo leads to the server of ${poll.observation.nodeName}: ${newAddressAdvice(cluster, kind)}; if it does not, ${fix}`
+              ? `its conninfo leads to the server of ${poll.observation.nodeName}: ${setAddressAdvice}; if it does not, ${fix}`
               : fix,
           ),
         ];

@@ -19,7 +19,7 @@ import {
 import type { Reach } from '../../polls/server-facts.js';
 import type { Finding } from '../finding.js';
 import { about, condition, nodeFinding, problemOf } from '../finding.js';
-import { newAddressAdvice, setAddressAdvice } from '../new-address-advice.js';
+import { setAddressAdvice } from '../new-address-advice.js';
 import { hostConditionsOf, listenFailureOf, startFailureOf } from './hosts.js';
 import { isOverloaded } from './load.js';
 import { overflowAdvice } from './master-health.js';
@@ -115,7 +115,7 @@ export const lookupFix =
 
 function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure): string {
   if (failure.stage === 'lookup')
-    return `the name lookup fails, so that server may well run: ${lookupFix}. If it has moved, ${newAddressAdvice(cluster, kind)}; a stopped container has no name`;
+    return `the name lookup fails, so that server may well run: ${lookupFix}. If it has moved, ${setAddressAdvice}; a stopped container has no name`;
   if (kind === 'node' && rejectsWorkersPassword(conninfo, failure))
     return `${changedPasswordFix}${masterOf(cluster) === null ? `. After a change of addresses, ${setAddressAdvice}` : ''}`;
   if (failure.kind === 'auth' && masterOf(cluster) === null)
@@ -127,7 +127,7 @@ function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure
   if (failure.kind === 'starting-up') return startingFix(cluster);
   return speaksProtocol(failure.kind)
     ? 'that server runs, but did not accept the connection; if this continues, read its PostgreSQL log'
-    : `start that server, or if it has moved, ${newAddressAdvice(cluster, kind)}`;
+    : `start that server, or if it has moved, ${setAddressAdvice}`;
 }
 
 function startingFix(cluster: ClusterPoll): string {
