@@ -6,7 +6,7 @@ const seeExplain = 'Run `pgkeeper explain` for details.';
 
 /** A finding whose code is also a reason code has no row: that of the reason code explains both. */
 export const findingCodes: CodeTable = {
-  failover: ['If the master failed now, the failover would be blocked, or might not work.', seeExplain],
+  failover: ['A failover might not work if the master failed now.', seeExplain],
   'former-master-runs': [
     'A node that you removed because it was lost is running as a master again.',
     'Stop one of the two masters.',
@@ -28,11 +28,11 @@ export const findingCodes: CodeTable = {
   'elections-fail': ['A standby keeps failing to get elected.', "Read the log of that standby's worker."],
   'slow-election': ['A failover would take longer than usual.', seeExplain],
   'startup-grace': [
-    'The standby that would take over has just started, so a failover would first wait until `pg_keeper.startup_grace` has passed.',
+    'The standby that would take over has just started. Until `pg_keeper.startup_grace` has passed, that standby would wait for the master to boot instead of replacing it.',
     null,
   ],
   'apply-delay': ['A standby has `recovery_min_apply_delay` set, which can hold up a failover.', seeExplain],
-  archive: ["A standby's `restore_command` would hold up a failover.", seeExplain],
+  archive: ["A failover would have to wait for a standby's `restore_command`.", seeExplain],
   'recovery-conflict': ['A query on a standby blocks the replay of WAL.', 'End that query.'],
   'replay-paused': [
     'WAL replay is paused on a standby.',
@@ -50,7 +50,7 @@ export const findingCodes: CodeTable = {
     'End the sessions that the finding lists, or raise `max_connections` with `pgkeeper set`.',
   ],
   'role-limit': [
-    'The database role of pgkeeper or its PgBouncer pools is at or near its `CONNECTION LIMIT`.',
+    'A database role that pgkeeper or PgBouncer uses has reached, or nearly reached, its `CONNECTION LIMIT`.',
     'Remove the limit with `ALTER ROLE`.',
   ],
   'few-wal-senders': [
@@ -80,7 +80,7 @@ export const findingCodes: CodeTable = {
   ],
   lease: ['The master has too few votes to stay master.', "Read the log of the master's worker."],
   quorum: [
-    'The cluster has too few voting servers or an even number of them, or `pg_keeper.quorum` differs between nodes.',
+    'The number of voting servers is too low, or is even. This code also appears if the nodes have different values of `pg_keeper.quorum`.',
     seeCheck,
   ],
   'two-strict-nodes': [
@@ -164,7 +164,10 @@ export const findingCodes: CodeTable = {
     "Lines that `pgkeeper init` or `pgkeeper join` wrote are missing from a server's configuration.",
     '[Put back the lines](missing-files.md) that `pgkeeper check` shows.',
   ],
-  'not-applied': ['`pgkeeper run` could not apply a setting or a file.', "Read that container's log."],
+  'not-applied': [
+    'In a container, `pgkeeper run` could not apply one of your settings or files.',
+    "Read that container's log.",
+  ],
   'not-ready': ['A standby has a fault that could make a failover fail.', seeCheck],
   'login-in-doubt': ["A worker's test login fails, perhaps only because of high load.", seeStatus],
   'slow-lookup': ["Resolving a node's host name is slow.", 'Repair your DNS servers, or use `/etc/hosts`.'],
@@ -201,7 +204,7 @@ export const findingCodes: CodeTable = {
   ],
   'archive-foreign-timeline': [
     'Another server has written a later timeline into the WAL archive, so archiving could stop after a failover.',
-    'Stop that server, and [move its files away](wal-archive.md#another-servers-timeline-in-the-archive).',
+    'Stop that server, and [move its files out of the archive](wal-archive.md#another-servers-timeline-in-the-archive).',
   ],
   'archive-stalled': ['`archive_command` hangs, or its program is missing.', 'Read the PostgreSQL log.'],
   'archive-suspended': ['`archive_mode` is on but `archive_command` is empty, so WAL piles up.', seeStatus],
@@ -211,11 +214,11 @@ export const findingCodes: CodeTable = {
   ],
   'vacuum-blocked': [
     'A replication slot or an old transaction prevents vacuum from removing dead rows on the master.',
-    "End the transaction, or bring back the slot's consumer.",
+    'End the old transaction, or restart the client that reads from the slot.',
   ],
   'many-subtransactions': [
-    'A transaction has over 64 subtransactions. A standby that starts meanwhile refuses connections until that transaction ends.',
-    'Wait before you restart a standby. `pgkeeper restart` waits automatically.',
+    'An open transaction has over 64 subtransactions. If a standby starts now, it refuses connections until that transaction ends.',
+    'Do not restart a standby until the transaction has ended. `pgkeeper restart` waits automatically.',
   ],
   'read-only-master': [
     '`default_transaction_read_only` is on for the master, or for all your databases.',

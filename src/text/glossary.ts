@@ -15,7 +15,7 @@ function term(name: string, meaning: string, aliases: readonly string[] = []): T
 export const glossary: readonly Term[] = [
   term(
     'alert',
-    'A notification of a failover or a lasting fault. pgkeeper [sends alerts](alerts.md) by running your `event_command`. Some commands, such as `pgkeeper test-page`, call an alert a page.',
+    'A notification of a failover or a lasting fault. pgkeeper [sends alerts](alerts.md) by running your `event_command`. In names such as `pgkeeper test-page`, "page" means alert.',
     ['page', 'pager'],
   ),
   term(
@@ -24,12 +24,12 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'commit gate',
-    "pgkeeper's optional [module inside PostgreSQL](gate.md). The module rejects commits on a server that is no longer entitled to be master, even if the worker has died.",
+    "pgkeeper's optional [module inside PostgreSQL](gate.md). The commit gate rejects commits on a server that has lost the right to be master. It works even if the pgkeeper worker has died.",
     ['gate'],
   ),
   term(
     'commit hold',
-    'A way to make commits wait while reads continue. The worker sets `synchronous_standby_names` to `pgkeeper_hold`, a name that no standby has.',
+    'A way to make commits wait while reads continue. The worker sets `synchronous_standby_names` to `pgkeeper_hold`. No standby has that name, so no commit is confirmed.',
     ['pgkeeper_hold'],
   ),
   term(
@@ -43,7 +43,7 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'election',
-    "The procedure in which a node collects the votes of a majority to become master. A running master's election to stay master is called a claim.",
+    'The procedure in which a node collects the votes of a majority to become master. If the node is already running as master, messages call the election a claim.',
     ['claim'],
   ),
   term(
@@ -56,7 +56,7 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'failover timeout',
-    '[How long the master may be unreachable](failover-timeout.md) before a standby replaces it. The timeout is `keepalive_time` times `keepalive_count`: 5 seconds in a cluster made by `pgkeeper init`, and otherwise 15 seconds by default. Some messages call it T.',
+    '[How long the master may be unreachable](failover-timeout.md) before a standby replaces it. The timeout is `keepalive_time` multiplied by `keepalive_count`. The default is 15 seconds, but `pgkeeper init` sets 5 seconds. Some messages call it T.',
     ['T', 'failover time'],
   ),
   term(
@@ -75,7 +75,7 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'handover',
-    "An automatic switchover just before the master's [systemd unit](systemd.md) or container stops. In codes such as `handover-stopped`, the word means the last part of any switchover.",
+    "The switchover that pgkeeper makes automatically when you stop the master's [systemd unit](systemd.md) or container. Log codes such as `handover-stopped` appear in every switchover, not only in these.",
   ),
   term('high availability', "Writes resume without an operator's help after a node fails.", ['HA']),
   term(
@@ -93,7 +93,7 @@ export const glossary: readonly Term[] = [
   ]),
   term(
     'permit',
-    'A time-limited permission for the master to [keep committing without its lease](losing-a-worker.md), for example while its worker restarts. Standbys must still confirm each commit. The setting `worker_grace` sets the time limit.',
+    'A permit lets the master [keep committing for a limited time](losing-a-worker.md) when it cannot renew its votes, for example while its worker restarts. Standbys must still confirm each commit. The setting `worker_grace` sets the time limit.',
   ),
   term(
     'PITR',
@@ -139,16 +139,16 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'sync wish',
-    'The value of `synchronous_standby_names` that you configured. The worker adapts the active setting to the standbys that are available.',
+    'The value of `synchronous_standby_names` that you configured. The value in effect can differ, because the worker adjusts it when standbys fail or return.',
     ['wish'],
   ),
   term(
     'synchronous set',
-    'The standbys that can confirm a commit. Each acknowledged commit is stored on the required number of these standbys.',
+    'The standbys that can confirm a commit. Your `synchronous_standby_names` says how many of them must store each commit.',
   ),
   term(
     'vote',
-    "A server's support for one node as master. A vote is an advisory lock on that server, so only one worker can hold it at a time.",
+    'Each node and witness has one vote in the election of a master. A vote is an advisory lock on the voting server, so only one worker can hold it at a time.',
   ),
   term('voter', 'A server that has a vote: a node or a witness.'),
   term(

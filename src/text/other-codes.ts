@@ -17,11 +17,11 @@ export const guardCodes = {
     'Make sure that the worker runs. The worker then restarts PostgreSQL.',
   ],
   'guard-spares-server': [
-    "The master's lease has expired, but PostgreSQL [may keep running](losing-a-worker.md) for a limited time.",
+    "The master's worker did not renew its right to be master. The guard [lets PostgreSQL keep running](losing-a-worker.md) for a limited time.",
     "Start the master's worker, or repair its network.",
   ],
   'guard-fenced-server': [
-    'The master went down and its lease has expired, so it can restart only as a standby.',
+    'PostgreSQL on the master is down, and its right to be master has expired. The server can restart only as a standby.',
     'Make sure that the worker runs. The worker then restarts PostgreSQL.',
   ],
   'guard-failed': [

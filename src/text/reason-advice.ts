@@ -12,14 +12,14 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'replica-started': ['This server runs as a read replica, which does not vote.', null],
   'replica-follows': ['This read replica was told to stream from another server.', null],
   'replica-diverged': [
-    'A read replica can no longer follow the master. The worker does not repair it, because the replica is delayed or was promoted by hand.',
+    'A read replica can no longer follow the master. The worker does not repair a replica that has a replay delay or was promoted by hand, because you may need its data.',
     "Save any data that you need from the replica. Then run `pgkeeper rejoin` on its host, which discards the replica's old data.",
   ],
   'replica-promoted': [
     'A read replica was promoted. Writes to that replica do not reach the cluster.',
-    "This is expected after `pgkeeper take-over`. Otherwise run `pgkeeper rejoin` on the replica's host, or remove the replica with `pgkeeper del-replica`.",
+    "If you promoted the replica with `pgkeeper take-over`, do nothing. If the promotion was a mistake, run `pgkeeper rejoin` on the replica's host, or remove the replica with `pgkeeper del-replica`.",
   ],
-  'former-master': ['This node was the last master, and is now a standby.', null],
+  'former-master': ['This node was the most recent master, but now runs as a standby.', null],
   'server-lost': [
     'The worker lost its connection to the local PostgreSQL server.',
     'The next log message says whether the server was stopped, crashed or hangs.',
@@ -41,15 +41,15 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'The worker restarts the server. Read the PostgreSQL log to find the cause.',
   ],
   'server-found-fenced': [
-    'The worker found its PostgreSQL server down and fenced (allowed to start only as a standby).',
-    "The worker starts the server. To find the cause, look for `guard-ends-server` or `guard-fenced-server` in the worker's log, or else read the PostgreSQL log.",
+    'The worker found that PostgreSQL is down, and may restart only as a standby.',
+    "The worker starts the server. To find the cause, look for `guard-ends-server` or `guard-fenced-server` in the worker's log. If neither is there, read the PostgreSQL log.",
   ],
   'server-frozen': [
     'PostgreSQL on the master hangs, so the worker kills it.',
     'Check whether a disk hangs, or whether the host has run out of memory.',
   ],
   'server-overloaded': [
-    'The master is overloaded. It still works, so there is no failover.',
+    'The master is overloaded. The master still answers, so there is no failover.',
     'Reduce the load, or look for a lock that blocks new logins. See [The master is overloaded](failures.md#the-master-is-overloaded).',
   ],
   'overload-ended': ['The master is no longer overloaded.', null],
@@ -96,11 +96,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'limits-raised': [
     'The worker raised limits such as `max_connections` in `postgresql.auto.conf`, because a standby cannot start with lower limits than its master.',
-    'Give every node the same values with `pgkeeper set`, which also removes the raised values.',
+    'Give every node the same values with `pgkeeper set`, which also removes what the worker wrote into `postgresql.auto.conf`.',
   ],
   'gate-missing': [
     'The server module `pg_keeper.so` is not installed, so the worker removed it from `shared_preload_libraries` to let PostgreSQL start.',
-    'Install the module. Add `pg_keeper` to `shared_preload_libraries` with `pgkeeper set`, and run `pgkeeper restart --pending`.',
+    'Install the module, and add `pg_keeper` back to `shared_preload_libraries` with `pgkeeper set`. Then run `pgkeeper restart --pending`.',
   ],
   'server-refuses': [
     "PostgreSQL runs but refuses the worker's connections, so the worker cannot manage it.",
@@ -108,11 +108,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'server-back': ['The local PostgreSQL server answers again.', null],
   'master-suspected': [
-    'The master has stopped answering this standby. The standby asks whether the other nodes can reach the master.',
+    'The master has stopped answering this standby. The standby asks the other nodes whether they can still reach the master.',
     "If this happens often, check the master's load and the network.",
   ],
   'master-crashed': [
-    'The master dropped its connections and refuses new ones. An election follows, unless another node still reaches the master.',
+    'The master dropped its connections and refuses new ones. If no other node can reach the master either, the standbys elect a new master.',
     "Read the master's PostgreSQL log to find the cause.",
   ],
   'master-seen-by-peer': [
@@ -130,7 +130,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'election-waits': ['This standby waits to let a better candidate go first.', null],
   'election-aborted': [
     'This standby gave up its attempt to become master.',
-    'If the message says "priority 0 here" and no master is elected, see [There is no master](no-master.md).',
+    'A standby with priority 0 always gives up. If no other standby becomes master, see [There is no master](no-master.md).',
   ],
   'no-majority': [
     'Too few nodes and witnesses are reachable to elect a master.',
@@ -143,15 +143,15 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'vote-lock-freed': [
     'An application used the advisory lock that pgkeeper uses for votes, so the worker ended that session.',
-    "Change the application's lock key: the key must differ from the cluster's system identifier.",
+    "Make the application use another advisory lock key. pgkeeper uses the cluster's system identifier as its key.",
   ],
   'operator-failover': [
     'An operator promoted a standby with `pgkeeper failover`.',
-    'Never start the lost servers with their old data unless they can reach the new master. Otherwise they could [elect a second master](force-failover.md).',
+    'Never start the lost servers with their old data unless they can reach the new master. Cut off from the new master, the lost servers could [elect a second master](force-failover.md).',
   ],
   'peer-ahead': ['This standby wants to become master, but another standby has more WAL.', null],
   'nodes-frozen': [
-    'This standby is trying to become master, and the other standbys now replicate from it.',
+    'This standby is about to become master. In preparation, the other standbys now replicate from it.',
     null,
   ],
   'election-blocked': [
@@ -159,7 +159,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Start one of the servers that the message lists. `pgkeeper explain` shows [your other choices](no-master.md#acknowledged-commits-could-be-missing).',
   ],
   'election-left-behind': [
-    'This standby is not promoted, because it was away for a long time while synchronous replication was off.',
+    'This standby is not promoted, because its data is out of date. The standby was away for a long time while synchronous replication was off.',
     'Get the old master running again.',
   ],
   'election-stale': [
@@ -175,7 +175,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     null,
   ],
   'election-rivals': [
-    'This standby delays its promotion, because another standby became unreachable during an election and may already be master. This happens only without synchronous replication.',
+    'Another standby became unreachable while trying to become master, and may have succeeded. This standby delays its own promotion to avoid two masters. This happens only without synchronous replication.',
     null,
   ],
   'fencing-command-failed': [
@@ -206,33 +206,33 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'lease-kept': ['This node won the votes of a majority again, and stays master.', null],
   'lease-lapsed': [
     'The master could not renew the votes of a majority in time, so its right to be master expired.',
-    "Check the other nodes and the network, and whether the master's worker hung. [`worker_grace`](losing-a-worker.md) keeps the master running through short interruptions.",
+    "Check the other nodes and the network, and whether the master's worker hung. The setting [`worker_grace`](losing-a-worker.md) can keep the master running through short interruptions.",
   ],
   'claim-failed': [
-    'This server accepted writes but could not win a majority of the votes, so the worker stops it.',
+    'This server was running as a master, but failed to get elected. The worker stops the server to prevent two masters.',
     'If no other node has become master, check the network.',
   ],
   'master-behind': [
-    'A standby has WAL that the master lacks, so the master must have been [restored](restored-master.md) or have lost writes. The worker stops the master. The commits made since the master restarted are lost.',
+    'The master has less WAL than a standby, for example because it was [restored from a backup](restored-master.md). The worker stops this outdated master. Any commits that the outdated master accepted since its restart are lost.',
     'If no standby takes over, run `pgkeeper explain`.',
   ],
   'master-behind-seen': [
     'This standby does not stream, because the master has less WAL than the standby.',
-    "Stop PostgreSQL on the master. Or start the master's worker, which then stops PostgreSQL.",
+    "The master's data is outdated, so stop PostgreSQL on the master. If you start the master's worker, the worker does that for you.",
   ],
   'wal-differs': [
     'A standby has replayed WAL that the master lacks, so it cannot follow the master.',
-    "Start the master's worker. If the worker does not log `master-behind`, [choose which data to keep](restored-master.md#if-pgkeeper-reports-wal-differs).",
+    "Start the master's worker. If that worker logs `master-behind`, it handles the fault itself. If not, [choose which server's data to keep](restored-master.md#if-pgkeeper-reports-wal-differs).",
   ],
   'newer-master': ['This node has learned that another node was elected master.', null],
   'under-notice': [
-    "Another node found the master's worker unresponsive, and is waiting to replace the master.",
+    "The master's worker did not answer another node, so that node is preparing to replace the master.",
     "Unless you just restarted the worker, check the load and the network of the master's host.",
   ],
   outvoted: ['An election took place without this master, so another node may be master now.', null],
   'rejoin-waits': [
-    'This node waits before it [rejoins as a standby](rebuild.md), because too few servers would be left for a majority while it is down.',
-    'Start the other servers. The node rejoins anyway after the failover timeout, or after 60 seconds if another node is rejoining.',
+    'This node must stop PostgreSQL to [rejoin as a standby](rebuild.md). The node waits, because the other running servers would not form a majority.',
+    'Start the other servers. The node waits for a limited time, and then rejoins anyway.',
   ],
   'rejoin-started': ['The worker has started to bring this server back as a standby.', null],
   'not-streaming': [
@@ -246,12 +246,12 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'wal-thrown-away': [
     'A former master had WAL that no other node received, and the worker could not save that WAL.',
-    "So that such WAL is saved in future, let PostgreSQL's user write to the data directory's parent, or raise `pg_keeper.lost_wal_limit`.",
+    "For next time, make sure that PostgreSQL's user can write to the parent of the data directory. If the WAL was too large to save, raise `pg_keeper.lost_wal_limit`.",
   ],
   'wal-archived': ['The worker archived WAL segments that were missing from the archive.', null],
   'archive-gap': [
     'The WAL archive may have [a gap](wal-archive.md#a-gap-in-the-archive). Point-in-time recovery cannot get past a gap.',
-    'Take a new backup. If `pg_keeper.backup_command` is set, the worker takes the backup automatically.',
+    'Take a new backup. If `pg_keeper.backup_command` is set, the worker takes that new backup for you.',
   ],
   'backup-failed': [
     'A [scheduled backup](backup-schedule.md#scheduled-backups) failed, and will be retried.',
@@ -267,7 +267,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'backup-damaged': [
     "The backup tool found damaged pages in the master's data.",
-    'Follow [Damaged pages](restore-tests.md#damaged-pages) soon, while a standby and an older backup are still intact.',
+    '[Repair the damage](restore-tests.md#damaged-pages) soon, while a standby and an older backup are still intact.',
   ],
   'restore-test-failed': [
     'A scheduled [restore test](restore-tests.md) failed, so your backups may be unusable.',
@@ -278,7 +278,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Look for interrupted runs in the table `pgkeeper.restore_tests`.',
   ],
   'clone-command-failed': [
-    '`pg_keeper.clone_command` could not fill this node from a backup, so the worker copies the master with `pg_basebackup` instead.',
+    '`pg_keeper.clone_command` could not restore a backup onto this node, so the worker copies the master with `pg_basebackup` instead.',
     'Repair `clone_command`, or take [a new backup](copy-a-node.md).',
   ],
   'logical-slot-lost': [
@@ -299,7 +299,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'rejoin-failed': [
     'The worker could not bring this server back as a standby, and will try again.',
-    'Correct the error shown in the message. A node whose rewind or copy has begun [cannot be promoted](rebuild.md#if-the-master-is-lost-during-a-copy) until it has caught up.',
+    'Correct the error shown in the message. If a rewind or copy has already begun, this node [cannot become master](rebuild.md#if-the-master-is-lost-during-a-copy) until it has caught up.',
   ],
   'sync-wish': ['The worker has read the `synchronous_standby_names` that you configured.', null],
   'sync-setting-lost': [
@@ -317,7 +317,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'sync-change': ['The worker is changing which standbys are synchronous.', null],
   'sync-changed': ['The worker has finished changing which standbys are synchronous.', null],
   'sync-change-abandoned': [
-    'The worker gave up changing which standbys are synchronous, and retries after 5 seconds. Commits waited for at most 3 seconds.',
+    'The worker could not finish a change of the synchronous standbys, and will try again. The attempt delayed commits by at most 3 seconds.',
     'If this repeats, look for a standby that does not flush its WAL, or end the session shown in the message.',
   ],
   'went-async': [
@@ -326,7 +326,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'back-to-sync': ['Synchronous replication works again.', null],
   'commits-wait': [
-    'Commits hang, for example because no standby is available in [strict mode](durability.md#strict-mode).',
+    'Commits hang, for example because [`sync_mode = strict`](durability.md#strict-mode) requires a standby and none is available.',
     'Bring a standby back. To accept commits that only the master stores, run `pgkeeper set pg_keeper.sync_mode=auto`.',
   ],
   'commits-resumed': ['Commits no longer wait for a missing standby.', null],
@@ -399,7 +399,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'next-master': ['The message says which standby would take over if the master failed.', null],
   'two-nodes': [
     'The cluster has two nodes and no witness, so a network split can result in two masters and lost data.',
-    'Add a third node or a [witness](witness.md). If one node is already lost, [remove that node](remove-node.md) first.',
+    'Add a third node or a [witness](witness.md). If one of the two nodes is lost, first [remove the lost node](remove-node.md).',
   ],
   'foreign-server': [
     "An unexpected server answers at a node's address, so pgkeeper ignores that node.",
@@ -414,8 +414,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Start the worker again, or see [how to take a host down](host-maintenance.md).',
   ],
   'commits-left-behind': [
-    'A removed node has commits that the current master lacks. Some of those commits may come from pgkeeper itself.',
-    '[Save those commits](force-failover.md#bring-the-lost-hosts-back) before the node joins again.',
+    'A removed node has commits that the current master lacks. The count in the message includes writes to the tables of pgkeeper itself.',
+    '[Save the data that you need](force-failover.md#bring-the-lost-hosts-back) from the removed node before it joins again.',
   ],
   'replica-took-over': [
     'A read replica at your second site became master while the first site still runs, so both sites accept writes.',
@@ -426,7 +426,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     '[Choose one site](second-site.md#when-both-sites-run), and stop the other.',
   ],
   'site-replaced': [
-    'The second site took over while this site was down, so this node accepts no writes.',
+    'Your second site (the disaster recovery site) took over while this node was down. This node therefore accepts no writes.',
     'Keep your clients at the second site. See [When the first site comes back](second-site.md#when-the-first-site-comes-back).',
   ],
   removed: [
@@ -435,7 +435,10 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'switchover-started': ['A switchover has started.', null],
   'target-warmed': ['The standby has warmed its cache before the switchover.', null],
-  'target-not-warmed': ["The switchover continues, although the standby's cache may be cold.", null],
+  'target-not-warmed': [
+    'The standby that will take over may not have warmed its cache. The switchover continues anyway.',
+    null,
+  ],
   'switchover-refused': [
     'A switchover was refused, because a safety check failed.',
     'Run `pgkeeper switchover --dry-run` to see every check.',
@@ -454,7 +457,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'handover-not-resumed': [
     'The old master could not be restarted after an aborted switchover, so an election follows.',
-    'If a service manager started PostgreSQL during the switchover, configure it to restart PostgreSQL only after failures.',
+    'Check whether a service manager started PostgreSQL during the switchover. If so, configure the service manager not to restart PostgreSQL after a clean shutdown.',
   ],
   'pools-paused': ['PgBouncer was paused for a switchover, so clients wait.', null],
   'pools-resumed': ['PgBouncer was resumed.', null],
@@ -495,7 +498,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'cluster-whole': ['The cluster is healthy again after a fault.', null],
   'finding-lasts': [
     'A problem or warning has lasted long enough to send [an alert](alerts.md).',
-    'Apply the fix in the message. Your `event_command` gets the code of the problem or warning in `PGKEEPER_FINDING`.',
+    'Apply the fix in the message.',
   ],
   'finding-ended': ['A problem or warning that caused an alert has ended.', null],
   'test-page': ['Somebody sent a test alert with `pgkeeper test-page`.', null],
