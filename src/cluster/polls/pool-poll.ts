@@ -6,7 +6,13 @@ import type { Registry } from '../../core/model/types.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import type { PoolFault } from '../../postgres/reports/worker-report.js';
 import { areLookupsPaused, closureCause, type PoolDatabase } from '../../postgres/upkeep/pool-closure.js';
-import { examineConsole, isStopped, show, targetsOfConsole } from '../../postgres/upkeep/pool-console.js';
+import {
+  examineConsole,
+  isStopped,
+  noConsolePassword,
+  show,
+  targetsOfConsole,
+} from '../../postgres/upkeep/pool-console.js';
 import {
   fetchPoolPassword,
   isOwnPool,
@@ -20,6 +26,7 @@ import { loadSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { loadRequestOf } from '../connection/settings-options.js';
+import { readFailureOf } from './read-failure.js';
 
 export interface PoolPoll {
   readonly ok: boolean;
@@ -35,7 +42,7 @@ export function consolesOf(settings: LoadedSettings): ParsedConsoles {
 
 /** `server` is the conninfo of a node, which has the password for the pools of `proxy-config`. */
 export async function pollEach(conninfos: readonly string[], server: string): Promise<readonly PoolPoll[]> {
-  const password = conninfos.some(isOwnPool) ? await fetchPoolPassword(server).catch(() => undefined) : null;
+  const password = conninfos.some(isOwnPool) ? await fetchPoolPassword(server).catch(readFailureOf) : null;
   return Promise.all(
     conninfos.map(async (conninfo) => {
       const place = `PgBouncer ${formatHostPort(conninfo)}`;
@@ -44,9 +51,18 @@ export async function pollEach(conninfos: readonly string[], server: string): Pr
           ok: true,
           text: `${place} was not tested: only a superuser or the workers' role may read its password`,
         };
-      const login = withPoolPassword(conninfo, password ?? null);
+      const login = withPoolPassword(conninfo, typeof password === 'string' ? password : null);
       const problem = await examineConsole(login, 'pgkeeper');
       if (problem === null) return { ok: true, text: `${place} answers and accepts admin commands`, login };
+      if (
+        isOwnPool(conninfo) &&
+        typeof password === 'object' &&
+        password !== null &&
+        problem.includes(noConsolePassword)
+      ) {
+        const cause = `it was not tested, because its password could not be read from the server: ${password.error}`;
+        return { ok: false, text: problem.replace(noConsolePassword, () => cause), isStopped: false };
+      }
       return { ok: false, text: problem, isStopped: await isStopped(login) };
     }),
   );

@@ -52,11 +52,12 @@ export async function targetsOfConsole(
   );
 }
 
+export const noConsolePassword =
+  'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as';
+
 /** Says where the password of a console belongs, if none was given. */
 export function consoleText(error: unknown): string {
-  return error instanceof NoPasswordError
-    ? 'it asks for a password and none is given; add one for database pgbouncer to ~/.pgpass of the user the worker runs as'
-    : maskedMessageOf(error);
+  return error instanceof NoPasswordError ? noConsolePassword : maskedMessageOf(error);
 }
 
 async function isListedAdmin(client: pg.Client): Promise<boolean> {

@@ -274,6 +274,14 @@ describe('closing a broken pool', { skip: whyMissing('haproxy', 'pgbouncer-13') 
     await assertOpens();
   });
 
+  test("a server that cannot give the console's password is named, and not a missing .pgpass", async () => {
+    const [poll] = await pollEach([consoleOf(first)], `${servers.master.conninfo()} port=1`);
+    assert.match(
+      poll?.text ?? '',
+      /not tested, because its password could not be read from the server: .*refused/i,
+    );
+  });
+
   test('a wrong port for the lookups alone keeps the pool closed', async () => {
     const [right, wrong] = [`port=${first.write.port} dbname`, `port=${first.read.port} dbname`];
     await editIni((text) => text.replace(right, wrong));
