@@ -36,7 +36,7 @@ export const findingCodes: CodeTable = {
   'recovery-conflict': ['A query on a standby blocks the replay of WAL.', 'End that query.'],
   'replay-paused': [
     'WAL replay is paused on a standby.',
-    'On that standby, run `SELECT pg_wal_replay_resume()`.',
+    'Run `pgkeeper check` for the fix. If a limit such as `max_connections` is lower than on the master, resuming replay shuts the standby down.',
   ],
   'vote-lock': ['Another application holds the advisory lock that pgkeeper uses for votes.', seeExplain],
   'other-history': ["A node's WAL has diverged from the master's.", seeExplain],
@@ -214,7 +214,7 @@ export const findingCodes: CodeTable = {
   ],
   'vacuum-blocked': [
     'A replication slot or an old transaction prevents vacuum from removing dead rows on the master.',
-    'End the old transaction, or restart the client that reads from the slot.',
+    'End the old transaction, or bring back the node or client that uses the slot.',
   ],
   'many-subtransactions': [
     'An open transaction has over 64 subtransactions. If a standby starts now, it refuses connections until that transaction ends.',
