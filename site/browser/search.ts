@@ -14,7 +14,7 @@ const maxResultsOfPage = 3;
 const weightOfKind = { page: 1.6, section: 1, row: 0.55 };
 
 const stopWords = new Set(
-  'a an and are as at be by can do does for from how i if in is it its my of on or our should that the this to we what when which with you your'.split(
+  'a after an and are as at be by can do does doesn don for from how i if in is isn it its my of on or our s should t that the this to we what when which with won you your'.split(
     ' ',
   ),
 );
