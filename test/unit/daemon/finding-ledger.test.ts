@@ -113,3 +113,21 @@ test('a rolling replacement pages nobody, but nodes that keep failing in turn do
   assert.equal(round(0), '');
   assert.equal(round(135), 'failover lasts');
 });
+
+test('a finding that was gone is not announced again because its node stops', () => {
+  const { at, ledger } = fixture();
+  for (const seconds of [0, 60]) at(seconds, [found('a')]);
+  ledger.announceAgain();
+  const stopped = { unobserved: ['n2'] };
+  assert.deepEqual([at(70, []), at(80, [], stopped), at(900, [], stopped)], ['', '', '']);
+  assert.deepEqual([at(910, []), at(940, [])], ['', 'a ended']);
+});
+
+test('a finding whose page is owed needs fresh diagnoses', () => {
+  const { at, ledger } = fixture();
+  for (const seconds of [0, 60]) at(seconds, [found('a')]);
+  assert.equal(ledger.isUndecided, false);
+  ledger.announceAgain();
+  assert.equal(ledger.isUndecided, true);
+  assert.deepEqual([at(70, [found('a')]), ledger.isUndecided], ['a lasts', false]);
+});

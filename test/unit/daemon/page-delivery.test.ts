@@ -16,6 +16,8 @@ function found(code: string, node: string | null): PublishedFinding {
 
 function fixture(context: TestContext) {
   const state = { now: 0, master: 'n1', hasFault: true, cutOff: [] as string[], hanging: [] as string[] };
+  /** `stale`: the diagnosis still has these nodes' failures. `failures`: the pages about event_command. */
+  const pager = { command: 'old', stale: [] as string[], failures: [] as string[] };
   context.mock.method(performance, 'now', () => state.now);
   const [events, pages, errors] = [[] as (Note & { node: string })[], [] as string[], new Set<string>()];
   const query = async (...args: readonly unknown[]) => {
@@ -33,13 +35,15 @@ function fixture(context: TestContext) {
         workingPeers: names.filter((one) => one !== name),
       }),
       delayMs: 60_000,
-      receiver: () => '',
+      receiver: () => pager.command,
       isPager: () => true,
       page: async ({ code, details }) => {
         if (state.hanging.includes(name)) await new Promise(() => undefined);
         if (state.cutOff.includes(name)) errors.add(name);
         else errors.delete(name);
         if (!errors.has(name) && details['finding'] === 'pool-fails') pages.push(`${name} ${code}`);
+        if (!errors.has(name) && details['finding'] === 'event-command-fails')
+          pager.failures.push(`${code} ${details['voter']}`);
         return !errors.has(name);
       },
       note: (note) => events.push({ ...note, node: name }),
@@ -48,22 +52,35 @@ function fixture(context: TestContext) {
     });
   };
   const watches = new Map(names.map((name) => [name, start(name)]));
+  const run = async (watch: FindingWatch): Promise<void> => {
+    await watch.run((use) => use({ query } as unknown as pg.Client, undefined as never));
+    await turn();
+  };
+  /** Sets a command that works. The timers for the retries fire before the next diagnosis. */
+  const repair = async (): Promise<void> => {
+    pager.command = 'new';
+    state.cutOff = [];
+    errors.clear();
+    state.now += 15_000;
+    for (const watch of watches.values()) await run(watch);
+  };
   /** Returns the pages about the fault in that time. */
   const pagesIn = async (seconds: number): Promise<readonly string[]> => {
     for (const end = state.now + seconds * 1000; state.now < end; state.now += 15_000) {
-      const findings = [...errors].map((name) => found('event-command-fails', name));
+      const findings = [...new Set([...errors, ...pager.stale])].map((name) =>
+        found('event-command-fails', name),
+      );
       if (state.hasFault) findings.push(found('pool-fails', null));
       const { master } = state;
       for (const [name, watch] of watches) {
         const rest = { epoch: 1, version: 1, canFailOver: true, nextMaster: null, reason: null };
         watch.take({ ...rest, master, findings }, name !== master);
-        await watch.run((use) => use({ query } as unknown as pg.Client, undefined as never));
-        await turn();
+        await run(watch);
       }
     }
     return pages.splice(0);
   };
-  return { state, pagesIn, restart: (name: string) => watches.set(name, start(name)) };
+  return { state, pager, pagesIn, repair, restart: (name: string) => watches.set(name, start(name)) };
 }
 
 for (const [cutOff, sender] of [
@@ -109,5 +126,62 @@ test('a fault that has ended before any page got through is still reported', asy
   state.cutOff = ['n1'];
   assert.deepEqual(await pagesIn(75), []);
   state.hasFault = false;
+  assert.deepEqual(await pagesIn(300), ['n2 finding-ended']);
+});
+
+for (const seconds of [180, 210, 270, 600])
+  test(`a command that is repaired after ${seconds} s is not reported as failing, and a fault comes once`, async (context) => {
+    const { state, pager, pagesIn, repair } = fixture(context);
+    state.cutOff = names;
+    assert.deepEqual(await pagesIn(seconds), []);
+    await repair();
+    pager.stale = names;
+    const pages = [...(await pagesIn(15))];
+    pager.stale = [];
+    pages.push(...(await pagesIn(300)));
+    assert.deepEqual(
+      pager.failures.filter((one) => one.startsWith('finding-lasts')),
+      [],
+    );
+    assert.equal(pages.length, 1, pages.join());
+    assert.match(pages.join(), /finding-lasts/);
+  });
+
+test('a pager that is back does not hear that the commands fail', async (context) => {
+  const { state, pager, pagesIn } = fixture(context);
+  state.cutOff = names;
+  await pagesIn(600);
+  state.cutOff = [];
+  assert.equal((await pagesIn(30)).length, 1);
+  assert.deepEqual(pager.failures, []);
+});
+
+test('a node whose command still fails is reported by one that has recovered', async (context) => {
+  const { state, pager, pagesIn } = fixture(context);
+  state.cutOff = names;
+  await pagesIn(600);
+  state.cutOff = ['n1', 'n2'];
+  await pagesIn(120);
+  assert.deepEqual(pager.failures.filter((one) => one.startsWith('finding-lasts')).sort(), [
+    'finding-lasts n1',
+    'finding-lasts n2',
+  ]);
+});
+
+test('a new command that fails too is reported', async (context) => {
+  const { state, pager, pagesIn } = fixture(context);
+  state.cutOff = ['n1'];
+  await pagesIn(300);
+  pager.command = 'new';
+  await pagesIn(90);
+  assert.deepEqual(pager.failures, ['finding-lasts n1', 'finding-lasts n1']);
+});
+
+test('the faults that end with a change of the command get their ends', async (context) => {
+  const { state, pager, pagesIn } = fixture(context);
+  state.cutOff = ['n1'];
+  assert.deepEqual(await pagesIn(300), ['n2 finding-lasts']);
+  Object.assign(state, { cutOff: [], hasFault: false });
+  pager.command = 'new';
   assert.deepEqual(await pagesIn(300), ['n2 finding-ended']);
 });

@@ -30,7 +30,7 @@ interface Entry {
   absentSince: number | null;
   isLasting: boolean;
   hasEnded: boolean;
-  /** The severity with which some node has announced it, or `unsent` if its page has failed. */
+  /** The severity with which some node has announced it, or `unsent` if its page is owed. Unless null, its end is owed too. */
   announcedAs: string | null;
 }
 
@@ -61,11 +61,13 @@ export class FindingLedger {
       }));
   }
 
-  /** Another diagnosis is needed soon, to see whether a finding lasts or has ended. */
+  /** Another diagnosis is needed soon, to see whether a finding lasts or has ended, or whether an owed page is still true. */
   get isUndecided(): boolean {
-    return [...this.#entries.values()].some(({ absentSince, isLasting, hasEnded, presentMs, isPlanned }) =>
-      absentSince === null ? !isLasting && !isPlanned && presentMs <= this.#delayMs : !hasEnded,
-    );
+    return [...this.#entries.values()].some((entry) => {
+      const { absentSince, isLasting, hasEnded, presentMs, isPlanned, announcedAs } = entry;
+      if (absentSince !== null) return !hasEnded;
+      return isLasting ? announcedAs === unsent : !isPlanned && presentMs <= this.#delayMs;
+    });
   }
 
   /** Call it only with a new diagnosis. While there is none, nothing lasts and nothing ends. */
@@ -78,8 +80,10 @@ export class FindingLedger {
     for (const [key, entry] of this.#entries) {
       if (present.has(key)) continue;
       const isKnown = !entry.isLasting || isObserved(entry.finding, diagnosis);
-      entry.absentSince = isKnown ? (entry.absentSince ?? now) : null;
-      entry.hasEnded = entry.absentSince !== null && now - entry.absentSince >= delays.ofEnd * this.#delayMs;
+      if (isKnown) entry.absentSince ??= now;
+      // One that was gone has not come back just because nobody can look. Only the wait for its end starts anew.
+      else if (entry.absentSince !== null) entry.absentSince = now;
+      entry.hasEnded = isKnown && now - (entry.absentSince ?? now) >= delays.ofEnd * this.#delayMs;
       if (entry.hasEnded && entry.announcedAs === null) this.#entries.delete(key);
     }
   }
@@ -145,9 +149,9 @@ export class FindingLedger {
     });
   }
 
-  /** For a new receiver of the pages, which knows nothing of what lasts. */
+  /** For a new receiver of the pages, which knows nothing of what lasts. It may be the old one, so the ends stay owed. */
   announceAgain(): void {
-    for (const entry of this.#entries.values()) if (entry.absentSince === null) entry.announcedAs = null;
+    for (const entry of this.#entries.values()) if (entry.announcedAs !== null) entry.announcedAs = unsent;
   }
 
   /** Takes an announcement whose page has failed. It stays due, and the end is due even if the beginning was never paged. */

@@ -60,6 +60,7 @@ export class FindingWatch {
   #latest: { readonly diagnosis: PublishedDiagnosis; readonly at: number } | null = null;
   #lastId: string | null = null;
   #receiver: string;
+  #receiverChangedAt = Number.NEGATIVE_INFINITY;
   /** The master has no diagnosis, so it cannot report. */
   #isMasterSilent = false;
   /** The keys of the findings whose page is under way. */
@@ -89,19 +90,19 @@ export class FindingWatch {
 
   /** Null: this worker has no diagnosis now. */
   take(diagnosis: PublishedDiagnosis | null, isCopy = false): void {
-    const { view, wake, receiver } = this.#options;
+    const { view, wake } = this.#options;
     this.#latest = diagnosis && { diagnosis, at: performance.now() };
     const known = diagnosis ?? diagnosisWithoutServers(view());
     if (known === null) return;
     this.#isMasterSilent = !isCopy && view().master !== view().name;
-    if (receiver() !== this.#receiver) this.#ledger.announceAgain();
-    this.#receiver = receiver();
+    this.#followReceiver();
     this.#ledger.take(known, performance.now());
     if (diagnosis !== null || this.#ledger.due().length > 0) wake();
   }
 
   async run(withSession: WithSession): Promise<Next> {
     const { view, onDiagnosis } = this.#options;
+    this.#followReceiver();
     const needsEvents = this.#lastId === null || this.#reports() || this.#ledger.due().length > 0;
     // Without the events, a page may come twice. That is better than none.
     if (needsEvents) await withSession((client) => this.#readAnnouncements(client));
@@ -112,20 +113,47 @@ export class FindingWatch {
     return 'asleep';
   }
 
+  /** This comes before each page, or one that has just reached the new receiver would be sent again. */
+  #followReceiver(): void {
+    const receiver = this.#options.receiver();
+    if (receiver === this.#receiver) return;
+    this.#receiver = receiver;
+    this.#receiverChangedAt = performance.now();
+    this.#ledger.announceAgain();
+  }
+
+  /** The nodes whose event_command keeps failing. */
+  get #failing(): readonly (string | null)[] {
+    return this.#ledger.findings
+      .filter(({ code, isLasting }) => code === eventCommandFails.code && isLasting)
+      .map(({ node }) => node);
+  }
+
   /** A node whose event_command keeps failing leaves the pages to the next. If all fail, each tries, because any may recover first. */
   #reports(): boolean {
     const view = this.#isMasterSilent ? withoutMaster(this.#options.view()) : this.#options.view();
-    const failing = this.#ledger.findings
-      .filter(({ code, isLasting }) => code === eventCommandFails.code && isLasting)
-      .map(({ node }) => node);
+    const failing = this.#failing;
     const workingPeers = view.workingPeers.filter((name) => !failing.includes(name));
     if (!failing.includes(view.name)) return isReporter({ ...view, workingPeers }, null);
     if (workingPeers.length > 0) return false;
     return isReporter(this.#options.isPager() ? { ...view, workingPeers } : view, null);
   }
 
+  /**
+   * A failing node's retry gets through only after a repair, and a diagnosis may be older than a new command.
+   * In both cases, the page that a command fails would ask for a repair that is done.
+   */
+  #mayBeRepaired({ kind, finding }: Announcement): boolean {
+    const { view, isPager, delayMs } = this.#options;
+    if (kind !== 'lasts' || finding.code !== eventCommandFails.code) return false;
+    const isCommandNew = performance.now() - this.#receiverChangedAt < delayMs;
+    return isCommandNew || (isPager() && this.#failing.includes(view().name));
+  }
+
   #pageDue(): void {
-    const due = this.#ledger.due().filter(({ finding }) => !this.#sending.has(finding.key));
+    const due = this.#ledger
+      .due()
+      .filter((one) => !this.#sending.has(one.finding.key) && !this.#mayBeRepaired(one));
     // The new pages come first and together. A repeated one goes alone, so that one which the pager rejects blocks no other.
     for (const one of due) if (!this.#failures.has(idOf(one))) void this.#page(one, undefined);
     for (const one of due) {
