@@ -13,7 +13,7 @@ import {
 import type { NodeView } from '../../core/node-view.js';
 import type { HookOutcome, HookRun } from '../../process/hook.js';
 import type { Settings } from '../../settings/settings.js';
-import { isPage } from './pages.js';
+import { goodNews, isPage } from './pages.js';
 
 export interface EventHookOptions {
   readonly command: () => string;
@@ -60,6 +60,8 @@ const repeatMs = 5 * 60_000;
 export const maxQueuedEvents = 100;
 /** A pager gets a failed call again after this time. */
 export const retryMs = 30_000;
+/** An alert that has waited this long says when it arose. */
+const lateMs = 10_000;
 /** The next call on a standby may be months away, so a failed one counts only this long. */
 export const errorMs = 3_600_000;
 /** Each of these is noted once, by the node that is to report it. */
@@ -69,10 +71,15 @@ const ofFindings: ReadonlySet<string> = new Set<ReasonCode>([
   'cluster-whole',
 ]);
 
+/** A run whose sentence is put together at each call. `at` is by the wall clock. */
+interface Alert extends HookRun {
+  readonly lines: readonly { readonly text: string; readonly at: number }[];
+}
+
 interface Call {
-  readonly run: HookRun;
+  readonly run: Alert;
   /** What this hook repeats after a failure. FindingWatch repeats the findings, because another node may page them meanwhile. */
-  readonly repeated: HookRun | null;
+  readonly repeated: Alert | null;
   readonly onDone: (ok: boolean) => void;
 }
 
@@ -216,21 +223,22 @@ export class EventHook {
     if (isOutOfOrder) this.#queue.unshift(last);
   }
 
-  async #call(run: HookRun): Promise<boolean> {
+  async #call({ lines, ...run }: Alert): Promise<boolean> {
     const [command, before] = [this.#options.command(), this.error];
     if (command.trim() === '') return true;
-    const { ok, detail } = await this.#options.run(command, run);
+    const environment = { ...run.environment, PGKEEPER_SENTENCE: lines.map(withDelay).join('\n') };
+    const { ok, detail } = await this.#options.run(command, { ...run, environment });
     this.#failure = ok ? null : { command, error: detail, at: performance.now() };
     if (this.error !== before) this.#options.onChange();
     return ok;
   }
 }
 
-function callOf(run: HookRun): Call {
+function callOf(run: Alert): Call {
   return { run, repeated: run, onDone: () => undefined };
 }
 
-function runOf(note: Note, epoch: number, view: NodeView): HookRun {
+function runOf(note: Note, epoch: number, view: NodeView): Alert {
   const finding = String(note.details['finding'] ?? '');
   return {
     hook: 'event',
@@ -238,13 +246,26 @@ function runOf(note: Note, epoch: number, view: NodeView): HookRun {
     oldMaster: note.code === 'failed-over' ? String(note.details['former']) : null,
     newMaster: view.master,
     epoch,
+    lines: [{ text: `${finding && `[${finding}] `}${textOf(note, view.name)}`, at: Date.now() }],
     environment: {
-      PGKEEPER_SENTENCE: `${finding && `[${finding}] `}${maskConninfo(sentence(note))}`,
       PGKEEPER_SUBJECT: subjectOf(note) ?? view.name,
       PGKEEPER_LEVEL: isWarning(note.code) ? 'warning' : 'info',
       PGKEEPER_FINDING: finding,
     },
   };
+}
+
+/** The sentences of a node's own events are written for its log, where "this node" and "local" need no name. */
+function textOf(note: Note, node: string): string {
+  const { code } = note;
+  const text = maskConninfo(sentence(note));
+  if (seenByAll.has(code) || ofFindings.has(code) || goodNews.has(code) || code === 'test-page') return text;
+  return `${node}: ${text.replace('the local PostgreSQL', 'the PostgreSQL')}`;
+}
+
+function withDelay({ text, at }: Alert['lines'][number]): string {
+  if (Date.now() - at < lateMs) return text;
+  return `${text} (delayed alert from ${new Date(at).toISOString().slice(0, 19).replace('T', ' ')} UTC)`;
 }
 
 /** One fault often has several findings. Those that begin or end together make one page. */
@@ -255,14 +276,14 @@ function merge(first: Call | undefined, second: Call): Call | null {
   if (a['PGKEEPER_LEVEL'] !== b['PGKEEPER_LEVEL']) return null;
   const environment = {
     ...a,
-    PGKEEPER_SENTENCE: `${a['PGKEEPER_SENTENCE']}\n${b['PGKEEPER_SENTENCE']}`,
     PGKEEPER_FINDING: `${a['PGKEEPER_FINDING']} ${b['PGKEEPER_FINDING']}`.trim(),
   };
   const onDone = (ok: boolean): void => {
     first.onDone(ok);
     second.onDone(ok);
   };
-  return { run: { ...first.run, environment }, repeated: second.repeated ?? first.repeated, onDone };
+  const lines = [...first.run.lines, ...second.run.lines];
+  return { run: { ...first.run, environment, lines }, repeated: second.repeated ?? first.repeated, onDone };
 }
 
 /** The other voter that the event is about. */

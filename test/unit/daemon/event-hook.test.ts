@@ -241,3 +241,39 @@ test("a finding's page shows its code, and its failure is left to the caller", a
     );
   }
 });
+
+const sentencesOf = ({ runs }: HeldCommands) =>
+  runs.map(({ environment }) => environment?.['PGKEEPER_SENTENCE']);
+
+test('an alert names the node on which it has happened', async () => {
+  const { commands, hook } = fixture();
+  const stalled = decision('not-streaming', 0, { master: 'n2', forMs: 5 });
+  for (const one of [decision('server-crashed'), stalled, lost('n3')]) hook.take(one);
+  await commands.finishAll();
+  assert.deepEqual(
+    sentencesOf(commands).map((one) => one?.split(';')[0]),
+    [
+      'n1: the PostgreSQL server crashed',
+      'n1: this standby has not streamed from n2 for 5 ms',
+      'n3 does not answer (cut)',
+    ],
+  );
+});
+
+test('an alert that is repeated or has waited says when it arose', async (context) => {
+  context.mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.UTC(2027, 0, 5, 12) });
+  const { commands, hook } = fixture(masterView, 'pager');
+  hook.take(decision('server-crashed'));
+  await commands.finish(false);
+  context.mock.timers.tick(retryMs);
+  give(hook, lasts('a'));
+  await commands.started();
+  context.mock.timers.tick(20_000);
+  give(hook, lasts('b'));
+  await commands.finishAll();
+  assert.deepEqual(sentencesOf(commands), [
+    'n1: the PostgreSQL server crashed',
+    'n1: the PostgreSQL server crashed (delayed alert from 2027-01-05 12:00:00 UTC)',
+    '[a] warning: a; act (delayed alert from 2027-01-05 12:00:30 UTC)\n[b] warning: b; act',
+  ]);
+});
