@@ -336,7 +336,7 @@ describe('lasting faults', { concurrency: false, skip }, () => {
     {
       name: "a node's event_command fails",
       code: 'event-command-fails',
-      message: /^n1 may page nobody/,
+      message: /^n1 may be unable to send you alerts/,
       apply: async () => {
         const repair = await file(join(cluster.pagerFolder, 'n1'))();
         const { code, out } = await cluster.run(n2, 'test-page');

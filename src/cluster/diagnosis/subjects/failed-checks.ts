@@ -27,7 +27,7 @@ export function failedCheckFindings(cluster: ClusterPoll): readonly Finding[] {
           nodeFinding(
             eventCommandFails,
             name,
-            `may page nobody, because its last call failed: ${eventCommandError}`,
+            `may be unable to send you alerts, because its last attempt failed: ${eventCommandError}`,
             "its worker's log has the output: correct event_command or what it calls, and run pgkeeper test-page",
           ),
         ]),
