@@ -15,7 +15,9 @@ export function addBackup(program: Command, finish: Finish): void {
   addSteps(command, {
     setup: {
       description:
-        'Turn on WAL archiving and scheduled backups with pgBackRest. Run it as root on each host.',
+        'Turn on WAL archiving and scheduled backups with pgBackRest. Run it as root on each host. ' +
+        'By default, the master takes a backup every day at 02:00 UTC. The setting pg_keeper.backup_at changes ' +
+        'the time, and pg_keeper.backup_every changes the interval.',
       without: notForSetup,
     },
     now: { description: 'Let the master take a backup now, and wait until it is done. Run it on any node.' },

@@ -63,7 +63,7 @@ export function addHelp(program: Command): void {
     .summary('Explain a command, a code, a setting or a term')
     .description(
       'Explain a command, a setting, a term of the glossary, or a code from the log, an event or an alert. You can ' +
-        'write a setting as in postgresql.conf, as a flag or as an environment variable. No server is needed.',
+        'write a setting as in postgresql.conf, as a flag or as an environment variable. For any other word, list the commands, settings and codes that mention the word. No server is needed.',
     )
     .argument('[topic...]', 'such as switchover, server-frozen, lease_ttl or commit gate')
     // The flag of a setting is a topic too.
@@ -89,7 +89,7 @@ function commandOf(program: Command, [name, ...rest]: readonly string[]): Comman
 }
 
 async function showTopic(program: Command, words: readonly string[]): Promise<void> {
-  const { namesakeNote, nearestNames, topicHelp } = await loadTopics();
+  const { mentionLines, namesakeNote, nearestNames, topicHelp } = await loadTopics();
   const word = words.join(' ');
   const command = commandOf(program, words);
   if (command !== undefined) {
@@ -108,7 +108,12 @@ async function showTopic(program: Command, words: readonly string[]): Promise<vo
   );
   const lines = ['No code, setting or term of pgkeeper has that name either.'];
   if (near.length > 0) lines.push(['The nearest names are:', ...near].join('\n  '));
-  refuseCommand(program, word, lines.join('\n'));
+  const described = commands.map((one) => ({
+    name: one.name(),
+    meaning: one.summary() || one.description(),
+    description: one.description(),
+  }));
+  refuseCommand(program, word, [...lines, ...mentionLines(word, described)].join('\n'));
 }
 
 export function addVersion(program: Command): void {

@@ -186,18 +186,23 @@ export const settingsTable = {
     '',
     'shell command with which the master takes a backup; %v is full or incr',
   ),
-  backupEveryMs: setting('backup_every', interval(longestBackupIntervalMs), '1d', 'time between backups'),
+  backupEveryMs: setting(
+    'backup_every',
+    interval(longestBackupIntervalMs),
+    '1d',
+    'time between scheduled backups',
+  ),
   backupFullEveryMs: setting(
     'backup_full_every',
     interval(longestBackupIntervalMs),
     '7d',
-    'time between full backups',
+    'time between scheduled full backups',
   ),
   backupAtMs: setting(
     'backup_at',
     timeOfDay,
     '02:00',
-    'time of day, in UTC, from which the times between backups count',
+    'time of day, in UTC, of the scheduled backup; the times between backups count from it',
   ),
   restoreTestEveryMs: setting(
     'restore_test_every',

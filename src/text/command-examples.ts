@@ -92,6 +92,7 @@ const examples: Readonly<Record<string, readonly Example[]>> = {
       'Back up to S3',
       'backup setup --repository s3://acme-backups/main \\\n--s3-endpoint https://s3.eu-west-1.amazonaws.com --s3-region eu-west-1',
     ],
+    ['Take the daily backup at 03:30 UTC', 'set pg_keeper.backup_at=03:30'],
   ],
   'backup now': [['Take a full backup, and wait for it', 'backup now --full']],
   'backup list': [['Show the backups and the times that you can restore', 'backup list']],
@@ -177,6 +178,7 @@ const examples: Readonly<Record<string, readonly Example[]>> = {
   version: [['Print the version of pgkeeper', 'version']],
   help: [
     ['Explain a code from the log', 'help server-frozen'],
+    ["List pgkeeper's settings", 'help settings'],
     ['Explain a setting', 'help lease_ttl'],
     ['Explain a term', 'help commit gate'],
   ],

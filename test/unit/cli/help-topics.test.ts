@@ -4,8 +4,14 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { workerCodes } from '../../../src/cli/commands/reference/codes.js';
-import { nearestNames, topicHelp, topicNames } from '../../../src/cli/commands/reference/help-topics.js';
+import {
+  mentionLines,
+  nearestNames,
+  topicHelp,
+  topicNames,
+} from '../../../src/cli/commands/reference/help-topics.js';
 import { isWarning } from '../../../src/core/model/reasons.js';
+import { definitionOf, definitions } from '../../../src/settings/settings.js';
 import { glossary } from '../../../src/text/glossary.js';
 import { guardCodes } from '../../../src/text/other-codes.js';
 import { pgkeeper, program } from '../../support/command-line.js';
@@ -90,6 +96,31 @@ test('an unknown word is a usage error with the nearest names', async () => {
   assert.deepEqual(nearestNames('keepalive', []), ['keepalive_time', 'keepalive_count']);
   for (const word of ['', 'constructor'])
     assert.deepEqual([topicHelp(word), nearestNames(word, [])], [null, []]);
+});
+
+test('"help settings" lists every setting with its meaning', async () => {
+  const { code, out } = await pgkeeper(['help', 'settings']);
+  assert.equal(code, 0);
+  for (const { name } of [...definitions, { name: 'gate' }])
+    assert.match(out, new RegExp(`^ {2}${name} +\\S`, 'm'));
+  assert.match(out, /^ {2}backup_every +time between scheduled backups$/m);
+});
+
+test('an unknown word lists the commands, settings and codes that mention it', async () => {
+  const outcome = await pgkeeper(['help', 'Schedule']);
+  failed(
+    outcome,
+    2,
+    /Commands that mention "Schedule":\n {2}backup .*Settings .*\n {2}backup_at .*\n {2}backup_every .*Codes /s,
+  );
+  assert.doesNotMatch(outcome.err, /^.{81}|\]\(|`/m);
+  for (const word of ['nonsense', 'of']) assert.deepEqual(mentionLines(word, []), []);
+});
+
+test('the help of backup leads to the schedule', async () => {
+  const { out } = await pgkeeper(['backup', '--help']);
+  assert.ok(out.includes(`${definitionOf('backup_at')?.fallback} UTC`));
+  assert.match(out, /pg_keeper\.backup_every.*\n {2}pgkeeper set pg_keeper\.backup_at=03:30\n/s);
 });
 
 test('the bundles of the worker and the guard lack the advice', () => {

@@ -7,9 +7,9 @@ import { definitionOf, definitions } from '../../../settings/settings.js';
 import { glossary } from '../../../text/glossary.js';
 import { codeHelp } from './code-help.js';
 import { allCodes as codes } from './codes.js';
-import { gateHelp, settingHelp } from './setting-help.js';
+import { gateHelp, settingHelp, settingList, settingMeanings } from './setting-help.js';
 import { termHelp } from './term-help.js';
-import { paragraph, withoutMarkdown } from './topic-layout.js';
+import { type Entry, entryLines, paragraph, withoutMarkdown } from './topic-layout.js';
 
 const maxSuggestions = 8;
 
@@ -17,6 +17,7 @@ export const topicNames: readonly string[] = [
   // A shell completes single words, and a hyphen counts as a space.
   ...new Set([...codes, ...definitions, ...glossary].map(({ name }) => name.replaceAll(' ', '-'))),
   'gate',
+  'settings',
 ];
 
 /** Reduces every spelling to one: a flag, a variable, a name with a prefix or a value, and the log's [code]. */
@@ -43,6 +44,7 @@ export function topicHelp(word: string): string | null {
   const texts = codes.filter(({ name }) => keyOf(name) === key).map(codeHelp);
   if (definition !== undefined) texts.push(settingHelp(definition));
   if (key === 'gate') texts.push(gateHelp());
+  if (key === 'settings') texts.push(settingList());
   texts.push(...termTexts(key));
   return texts.length === 0 ? null : texts.join('\n\n');
 }
@@ -69,4 +71,24 @@ export function nearestNames(word: string, commands: readonly string[]): readonl
     .sort((a, b) => a.errors - b.errors)
     .slice(0, maxSuggestions)
     .map(({ name }) => name);
+}
+
+/** Lists the commands, settings and codes whose name or description contains the word. */
+export function mentionLines(
+  word: string,
+  commands: readonly (Entry & { readonly description: string })[],
+): readonly string[] {
+  const key = keyOf(word);
+  if (key.length < 3) return [];
+  const mentions = (entry: Entry & { readonly description?: string }): boolean =>
+    [entry.name, entry.meaning, entry.description ?? ''].some((text) =>
+      text.toLowerCase().replace(/[- ]/g, '_').includes(key),
+    );
+  const plainCodes = codes.map(({ name, meaning }) => ({ name, meaning: withoutMarkdown(meaning) }));
+  return Object.entries({ Commands: commands, Settings: settingMeanings, Codes: plainCodes }).flatMap(
+    ([kind, entries]) => {
+      const found = entries.filter(mentions);
+      return found.length === 0 ? [] : ['', `${kind} that mention "${word}":`, ...entryLines(found)];
+    },
+  );
 }

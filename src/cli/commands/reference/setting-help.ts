@@ -3,6 +3,7 @@ import { nameProblem } from '../../../settings/cluster/names.js';
 import { inFile } from '../../../settings/misspellings.js';
 import {
   type Definition,
+  definitions,
   environmentName,
   flagName,
   needsRestart,
@@ -11,7 +12,7 @@ import {
   timingSettings,
   withoutFlag,
 } from '../../../settings/settings.js';
-import { manualLines, paragraph, timeNote } from './topic-layout.js';
+import { type Entry, entryLines, manualLines, paragraph, timeNote } from './topic-layout.js';
 
 /** Defaults that the table's row does not tell in full. */
 const defaults: Readonly<Partial<Record<SettingName, string>>> = {
@@ -64,13 +65,29 @@ export function settingHelp({ name, type, fallback, meaning }: Definition): stri
   ].join('\n');
 }
 
+const gateMeaning = 'the switch of the commit gate';
+
+export const settingMeanings: readonly Entry[] = [...definitions, { name: 'gate', meaning: gateMeaning }]
+  .map(({ name, meaning }) => ({ name, meaning }))
+  .sort((a, b) => (a.name < b.name ? -1 : 1));
+
+export function settingList(): string {
+  return [
+    'The settings of pgkeeper:',
+    ...entryLines(settingMeanings),
+    '',
+    'T is the failover timeout: keepalive_time x keepalive_count.',
+    'To see the default of a setting and how to change it: pgkeeper help NAME',
+    'In "pgkeeper set" and in postgresql.conf, write pg_keeper.NAME.',
+    ...manualLines(['settings.md']),
+  ].join('\n');
+}
+
 /** The server reads this setting, so the table of the worker's settings lacks it. */
 export function gateHelp(): string {
   return [
     'pg_keeper.gate: setting',
-    paragraph(
-      'the switch of the commit gate; only the server reads it, so it has no flag and no environment variable',
-    ),
+    paragraph(`${gateMeaning}; only the server reads it, so it has no flag and no environment variable`),
     '',
     'Value:   on|off',
     'Default: on',

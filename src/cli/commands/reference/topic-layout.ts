@@ -8,6 +8,17 @@ export function paragraph(text: string): string {
   return `  ${wrapped(text, '  ', 80)}`;
 }
 
+export interface Entry {
+  readonly name: string;
+  readonly meaning: string;
+}
+
+/** A list in two columns. A long meaning continues in its column. */
+export function entryLines(entries: readonly Entry[]): readonly string[] {
+  const indent = ' '.repeat(Math.max(0, ...entries.map(({ name }) => name.length)) + 4);
+  return entries.map(({ name, meaning }) => `  ${name}`.padEnd(indent.length) + wrapped(meaning, indent, 80));
+}
+
 /** The lines that define T, if the text uses it. */
 export function timeNote(text: string): readonly string[] {
   return /\bT\b/.test(text) && !text.includes('keepalive_count')
