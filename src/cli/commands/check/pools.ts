@@ -4,10 +4,15 @@ import type { Session } from '../../../cluster/connection/session.js';
 import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { isOfFullMaster } from '../../../cluster/diagnosis/subjects/connections.js';
 import { lostPools } from '../../../cluster/diagnosis/subjects/missing-pools.js';
-import { noPoolFindings, poolAdvice, reportedPoolFaults } from '../../../cluster/diagnosis/subjects/pools.js';
+import {
+  nodeOnSilentHost,
+  noPoolFindings,
+  poolAdvice,
+  reportedPoolFaults,
+} from '../../../cluster/diagnosis/subjects/pools.js';
 import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
 import { type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.js';
-import { consolesOf, faultOfPool, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { consolesOf, faultOfPool, nodeAtPool, pollEach } from '../../../cluster/polls/pool-poll.js';
 import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { formatHostPort, withKeywords } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
@@ -46,6 +51,12 @@ export async function poolFindings(
   const isExplained = faults.map(
     (fault) => fault !== null && cluster !== null && isOfFullMaster(cluster, fault),
   );
+  const silentNodes = await Promise.all(
+    faults.map(
+      async (fault) =>
+        fault && cluster && nodeOnSilentHost(cluster, await nodeAtPool(fault.address, cluster.registry)),
+    ),
+  );
   const findings = polls.flatMap((poll, place) => {
     const fault = faults[place] ?? null;
     if (isExplained[place]) return [];
@@ -53,7 +64,12 @@ export async function poolFindings(
       const leads = poll.login !== undefined && isOwnPool(poll.login) && target?.hasMaster === true;
       return about('ok', node, 'pgbouncer', leads ? `${poll.text}, and leads to the master` : poll.text);
     }
-    const { text, fix } = poolAdvice(fault, cluster?.registry.master ?? null, localPlatform());
+    const { text, fix } = poolAdvice(
+      fault,
+      cluster?.registry.master ?? null,
+      localPlatform(),
+      silentNodes[place],
+    );
     return about('warning', fault.kind === 'path' ? null : node, 'pgbouncer', text, fix);
   });
   const own = polls.flatMap(({ login }) => login ?? []).filter(isOwnPool);

@@ -4,7 +4,7 @@ import pg from 'pg';
 import type { PoolFault } from '../../../postgres/reports/worker-report.js';
 import type { Platform } from '../../../text/platform-advice.js';
 import { consoleLine, noRuleForPool, poolPathFix, poolRuleFix } from '../../../text/proxy-advice.js';
-import { answered, type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
+import { answered, type ClusterPoll, masterOf, nodeOf } from '../../polls/cluster-poll.js';
 import { type Advice, condition, type Finding, findingOf, problemOf } from '../finding.js';
 import { isOfFullMaster } from './connections.js';
 import { lostPools, silentPoolFindings } from './missing-pools.js';
@@ -21,7 +21,19 @@ function undoFix({ address, detail }: PoolFault): string | null {
   return `unless a switchover is under way, run this on a node as the user postgres:\n${consoleLine(address, command)}`;
 }
 
-export function poolAdvice(fault: PoolFault, master: string | null, platform: Platform): Advice {
+/** `node` is on a pool's host. Returns it if that host is silent. A host that refuses connections is running. */
+export function nodeOnSilentHost(cluster: ClusterPoll, node: string | null): string | null {
+  const poll = nodeOf(cluster, node)?.poll;
+  return poll?.kind === 'silent' && ['timeout', 'unreachable'].includes(poll.failure.kind) ? node : null;
+}
+
+/** `silentNode` is the result of `nodeOnSilentHost`. */
+export function poolAdvice(
+  fault: PoolFault,
+  master: string | null,
+  platform: Platform,
+  silentNode: string | null = null,
+): Advice {
   const { address, kind, isOwn, detail } = fault;
   const undo = isOwn ? undoFix(fault) : null;
   if (kind === 'path') {
@@ -42,13 +54,19 @@ export function poolAdvice(fault: PoolFault, master: string | null, platform: Pl
       : '';
   const either = `${onHosts} (in containers, ${inContainers})`;
   const ofOwn = platform === 'run' ? inContainers : platform === 'unknown' ? either : onHosts;
+  const remove = isOwn ? ofOwn : 'remove it from pg_keeper.pgbouncer';
+  if (silentNode !== null && kind === 'console')
+    return {
+      text: `PgBouncer ${address}: ${detail}`,
+      fix: `${silentNode} on the same host does not answer either, so bring that host back; until then a switchover would fail. Only if the pool is gone for good, ${remove}`,
+    };
   const repair =
     kind === 'stopped' ? 'start' : platform === 'run' && isOwn ? 'fix' : 'a switchover would fail: fix';
   const isOnHost = isOwn && kind === 'stopped' && platform !== 'run';
   const onNewHost = isOnHost ? '. A new host needs: pgkeeper proxy-config --pooler --install' : '';
   return {
     text: `PgBouncer ${address}: ${detail}`,
-    fix: `${repair} this PgBouncer, or ${isOwn ? ofOwn : 'remove it from pg_keeper.pgbouncer'}${onNewHost}${howInContainers}`,
+    fix: `${repair} this PgBouncer, or ${remove}${onNewHost}${howInContainers}`,
   };
 }
 
@@ -74,7 +92,8 @@ export function noPoolFindings(
 function probedFaults(cluster: ClusterPoll): readonly PoolFault[] {
   const polls = [masterOf(cluster), ...cluster.nodes.map(answered)];
   const all = polls.flatMap((poll) => poll?.logins?.poolFaults ?? []);
-  return all.filter((fault) => all.find(({ address }) => address === fault.address) === fault);
+  // The master is among the polls twice, so compare positions and not objects.
+  return all.filter((fault, at) => all.findIndex(({ address }) => address === fault.address) === at);
 }
 
 /** What the workers have found, and in containers the nodes' supervisors. */
@@ -91,6 +110,7 @@ export function poolFindings(cluster: ClusterPoll): readonly Finding[] {
       fault,
       cluster.registry.master,
       lost.includes(fault.address) ? 'run' : 'unknown',
+      nodeOnSilentHost(cluster, fault.node ?? null),
     );
     return { ...findingOf(poolFails, fault.node ?? null, text, fix), subject: fault.address };
   });
