@@ -65,7 +65,7 @@ export function standbyProblem(cluster: ClusterPoll, name: string): string | nul
   if (state === null) return `no worker runs on ${name}`;
   const source = observationOf(cluster, master);
   if (source === null || streamOf(source, name) === undefined)
-    return `${name} does not stream from ${master}${streamingFailure(name, poll).text}`;
+    return `${name} does not stream from ${master}${streamingFailure(cluster.registry, name, poll).text}`;
   return state.name === 'standby:connected' ? null : `the worker of ${name} is in state ${state.text}`;
 }
 

@@ -52,7 +52,7 @@ function findingsOf(cluster: ClusterPoll, replica: ReplicaStatus, poll: Answered
         'needs a rewind or a copy, which would discard data that only it has',
         `save what you need from it, then ${rejoin}`,
       );
-    const failure = streamingFailure(name, poll);
+    const failure = streamingFailure(cluster.registry, name, poll);
     if (sender === null)
       return one(
         'stream',

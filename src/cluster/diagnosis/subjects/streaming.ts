@@ -2,6 +2,7 @@
 
 import { followsNobody } from '../../../core/detection/following.js';
 import { streamsFrom } from '../../../core/detection/suspicion.js';
+import { isInMaintenance } from '../../../core/model/plan.js';
 import { hasFlushed, hasStream, type Registry } from '../../../core/model/types.js';
 import { ageText } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
@@ -85,7 +86,7 @@ function streamFindings(
       ' under its name',
       `on ${name}, primary_conninfo must lead to ${source} and have application_name=${name}`,
     );
-  const { text, fix } = streamingFailure(name, poll);
+  const { text, fix } = streamingFailure(cluster.registry, name, poll);
   return report(text, fix);
 }
 
@@ -94,15 +95,30 @@ function stopCopy(name: string): string {
 }
 
 /** `text` follows the words "does not stream". It has PostgreSQL's error, and never a guess. */
-export function streamingFailure(name: string, { streamingError: error, observation }: Answered): Advice {
+export function streamingFailure(
+  registry: Registry,
+  name: string,
+  { streamingError: error, observation }: Answered,
+): Advice {
   if (followsNobody(observation))
     return {
       text: ': the workers have stopped its stream',
       fix: `they restart the stream when that is safe, so leave its primary_conninfo alone. If the stream stays stopped, read the workers' logs. If they show wal-differs, rescue the commits on ${name} before you restart or clone it`,
     };
+  if (error && /requested WAL segment .*has already been removed/.test(error))
+    return { text: `: ${error}`, fix: removedWalFix(registry, name, observation.isDelayed === true) };
   return error
     ? { text: `: ${error}`, fix: `correct that error, and ${name} reconnects automatically` }
     : { text: '', fix: `its worker reports no error: see the PostgreSQL log of ${name}` };
+}
+
+/** The conditions are those of `decideStandby` and of a read replica's `rebuild`, in core/roles. */
+function removedWalFix(registry: Registry, name: string, isDelayed: boolean): string {
+  if (isInMaintenance(registry, name))
+    return `${name} needs a fresh copy of the master, which its worker makes when you end the maintenance: pgkeeper maintenance ${name} off`;
+  if (isDelayed && !registry.nodes.some((node) => node.name === name))
+    return 'its worker never copies a delayed replica by itself. If this lasts, pgkeeper status will show how to make a fresh copy';
+  return `you need not act: unless ${name} gets that WAL elsewhere, its worker makes a fresh copy of the master by itself. If this lasts, look for rejoin-failed in pgkeeper events`;
 }
 
 function contactFinding(registry: Registry, name: string, poll: Answered): Finding {
