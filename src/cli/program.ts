@@ -356,7 +356,10 @@ function addHistory(program: Command, finish: Finish): void {
     );
   addConnectionOptions(command)
     .option('-n, --limit <number>', 'show this many of the newest changes', '50')
-    .option('-v, --verbose', 'also show the steps of each change')
+    .option(
+      '-v, --verbose',
+      "also show the steps of each change: first the old master's, then the new master's",
+    )
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runHistory } = await import('./commands/history.js');

@@ -40,7 +40,11 @@ export async function runHistory(options: HistoryOptions): Promise<ExitCode> {
   if (hasOlder) printStderr(`showing only the newest ${counted(limit, 'change')}; use --limit for more`);
   if (options.json === true) printJson(changes.map((change) => jsonOf(change, steps)));
   else if (changes.length === 0) printStderr('the stored events show no change of master');
-  else for (const line of historyLines(changes)) print(line);
+  else {
+    for (const line of historyLines(changes)) print(line);
+    const note = orderNote(changes);
+    if (note !== null) printStderr(note);
+  }
   return exitCodes.done;
 }
 
@@ -66,6 +70,14 @@ export function historyLines(changes: readonly MasterChange[]): readonly string[
     ]),
   );
   return [heading, ...changes.flatMap((change, index) => [lines[index] ?? '', ...stepLines(change)])];
+}
+
+/** The steps are not sorted by time: if two clocks differ, an effect would then stand before its cause. */
+export function orderNote(changes: readonly Pick<MasterChange, 'steps'>[]): string | null {
+  const goesBack = changes.some(({ steps }) => steps.some(({ at }, i) => at < (steps[i - 1]?.at ?? at)));
+  return goesBack
+    ? "the old master's steps come first, and then the new master's, because each node's times are from its own clock"
+    : null;
 }
 
 function stepLines({ steps }: MasterChange): readonly string[] {
