@@ -1,6 +1,7 @@
 /** Resource exhaustion: disk space of the data directory, and the server's connection slots. */
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chownSync, mkdirSync, rmSync, statfsSync, statSync } from 'node:fs';
+import { appendFileSync, chownSync, mkdirSync, rmSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import type { TestNode } from '../../src/testbed/cluster.js';
@@ -34,17 +35,14 @@ function removeDisks(folder: string): void {
 
 const ballastOf = (node: TestNode) => join(node.server.dataDirectory, 'ballast');
 
-/** Fills the disk to the last block. Retries if the server allocates space in the meantime. */
+/** Fills the disk to the last block. The server allocates space meanwhile, so the last part is written until none is left. */
 function fillDisk(node: TestNode): void {
-  for (let tries = 0; ; tries++) {
-    const { bavail, bsize } = statfsSync(node.server.dataDirectory);
-    try {
-      execFileSync('fallocate', ['-l', String(bavail * bsize), ballastOf(node)], { stdio: 'pipe' });
-      return;
-    } catch (error) {
-      if (tries === 10) throw error;
-    }
-  }
+  const { bavail, bsize } = statfsSync(node.server.dataDirectory);
+  const lastPart = 64 * 2 ** 20;
+  execFileSync('fallocate', ['-l', String(Math.max(bsize, bavail * bsize - lastPart)), ballastOf(node)]);
+  assert.throws(() => {
+    for (const block = Buffer.alloc(2 ** 20); ; ) appendFileSync(ballastOf(node), block);
+  }, /ENOSPC/);
 }
 
 function freeDisk(node: TestNode): void {
