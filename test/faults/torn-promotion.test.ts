@@ -73,11 +73,17 @@ permitSuite(
           );
         const { winner, others } = await killMaster(scene);
         await scene.hosts.whileThrottled(winner.name, null, '40mbit', async () => {
-          await until('the others receive the new segment', () => others.every(hasNewSegment), 10_000, 10);
+          // A winner needs only two of the others. The third may follow it only when the whole segment has been sent.
+          await until(
+            'two others receive the new segment',
+            () => others.filter(hasNewSegment).length >= 2,
+            10_000,
+            10,
+          );
           await scene.powerOff(winner);
         });
         // One of them must also start again with that segment.
-        others[0]?.server.kill();
+        others.find(hasNewSegment)?.server.kill();
         const expected = await takenOver(scene, ['master-ready']);
         for (const node of others) assert.doesNotMatch(node.server.log(), /PANIC/);
         return expected;
