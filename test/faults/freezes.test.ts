@@ -1,5 +1,5 @@
 /** Frozen hosts: server, worker and guard are stopped with SIGSTOP and continued later. */
-import { afterThaw, type Expected, faultSuite, takenOver } from '../support/fault-suite.js';
+import { type Expected, faultSuite, takenOver } from '../support/fault-suite.js';
 
 const unchanged: Expected = { master: 'same', codes: [] };
 
@@ -11,13 +11,13 @@ faultSuite('freezes on three hosts', { nodes: 3, syncNames: 'ANY 1 (n1, n2, n3)'
 
   step('master frozen for 2.5 s: longer than the lease, shorter than T', {}, async (scene) => {
     await scene.freezeFor([scene.master], 2500);
-    return { master: 'either', codes: [afterThaw] };
+    return { master: 'either', codes: ['lease-lapsed'] };
   });
 
   step('master frozen until 2 s after the failover', { quick: true }, async (scene) => {
     scene.strike();
     scene.freeze(scene.master);
-    return takenOver(scene, ['master-suspected', 'master-ready', afterThaw]);
+    return takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
   });
 
   step(

@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../src/testbed/until.js';
 import { keepaliveMs } from '../support/failover-cluster.js';
 import type { FaultScene } from '../support/fault-scene.js';
-import { afterThaw, faultSuite, takenOver } from '../support/fault-suite.js';
+import { faultSuite, takenOver } from '../support/fault-suite.js';
 import { guardsOf } from '../support/guards.js';
 import { whyNoFirewall } from '../support/hosts.js';
 
@@ -139,7 +139,7 @@ faultSuite(
       for (const pid of guardsOf(scene.master)) process.kill(pid, 'SIGSTOP');
       scene.master.worker.freeze();
       await scene.lasting(6000);
-      return { master: 'either', codes: [afterThaw] };
+      return { master: 'either', codes: ['lease-lapsed'] };
     });
 
     step('sync off: master’s server crashes', {}, async (scene) => {
@@ -150,7 +150,7 @@ faultSuite(
     step('sync off: master frozen until 2 s after the failover', {}, async (scene) => {
       scene.strike();
       scene.freeze(scene.master);
-      const expected = await takenOver(scene, ['master-suspected', 'master-ready', afterThaw]);
+      const expected = await takenOver(scene, ['master-suspected', 'master-ready', 'lease-lapsed']);
       // The master resumes with a commit in progress. It is killed as soon as its guard or worker runs.
       return { ...expected, mayOverlap: true };
     });

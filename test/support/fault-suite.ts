@@ -27,8 +27,8 @@ import { skipLoudly } from './skip.js';
 export interface Expected {
   /** Which node is master at the end; 'either' if that depends on timing. */
   readonly master: 'same' | 'another' | 'either';
-  /** Codes that `pgkeeper events` must report, in any order. Of an inner list, one code is enough. */
-  readonly codes: readonly (ReasonCode | readonly ReasonCode[])[];
+  /** Codes that `pgkeeper events` must report, in any order. */
+  readonly codes: readonly ReasonCode[];
   /**
    * Measure the overlap, but allow it. For cases where no protocol can prevent it without synchronous
    * replication.
@@ -158,19 +158,16 @@ async function checkPrimaries({ primaries }: FaultScene, master: TestNode, since
   );
 }
 
-/** A master's thawed worker meets the end of its lease first, or else the end of its session on the local server. */
-export const afterThaw: readonly ReasonCode[] = ['lease-lapsed', 'server-lost'];
-
 /** Waits for `codes`. Events reach the registry only with their worker's next report. */
 async function untilReported(
   scene: FaultScene,
   master: TestNode,
-  codes: Expected['codes'],
+  codes: readonly ReasonCode[],
 ): Promise<readonly ToldEvent[]> {
   let told: readonly ToldEvent[] = [];
   const isComplete = async () => {
     told = await scene.events(master);
-    return codes.every((code) => told.some((event) => [code].flat().some((one) => one === event.code)));
+    return codes.every((code) => told.some((event) => event.code === code));
   };
   await until('all expected events are reported', isComplete, eventsTimeoutMs, 300).catch(() => undefined);
   return told;
@@ -182,7 +179,7 @@ async function untilReported(
  */
 function expectedOf(scene: FaultScene, expected: Expected): Expected {
   const isInLog = (code: ReasonCode) => isRecurring(code) && scene.decided(code) > 0;
-  return { ...expected, codes: expected.codes.filter((code) => ![code].flat().some(isInLog)) };
+  return { ...expected, codes: expected.codes.filter((code) => !isInLog(code)) };
 }
 
 function assertOutcome(
@@ -204,7 +201,7 @@ function assertOutcome(
     assert.notEqual(now.name, old.name, 'another node is master');
   }
   assert.deepEqual(
-    expected.codes.filter((code) => ![code].flat().some((one) => codes.has(one))),
+    expected.codes.filter((code) => !codes.has(code)),
     [],
     `codes missing from pgkeeper events; it reported ${[...codes].join(' ')}`,
   );
