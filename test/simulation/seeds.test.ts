@@ -35,9 +35,11 @@ test('fresh seeds end without a violation', (context) => {
   assertNoViolation(Array.from({ length: freshSeeds }, (_, i) => first + i));
 });
 
-// docs/internals/testing.md describes both. A change of the model gives a seed other faults.
+// docs/internals/testing.md describes these. A change of the model gives a seed other faults.
 for (const [seed, todo] of [
   [595281571, 'a known gap: a needed member of R lacks WAL that every other node has removed'],
+  [739197693, 'a known gap: the only candidate lacks WAL that every other node has removed'],
+  [739199498, 'a known gap: a master in maintenance does not stand again'],
   [749890818, 'the checker counts a node that is being removed'],
 ] as const)
   test(`seed ${seed} ends without a violation`, { todo, skip: !everything }, () => assertNoViolation([seed]));

@@ -8,7 +8,6 @@ import type { Cluster } from '../model/cluster.js';
 import { priorityOf, syncSetting } from '../model/configuration.js';
 import type { Host } from '../model/host.js';
 import type { Server } from '../model/server.js';
-import { holds } from '../model/wal.js';
 
 /** Voters that can have a master among them. */
 export interface Majority {
@@ -94,8 +93,7 @@ function allowsMaster(cluster: Cluster, state: Registry, { servers, hosts }: Maj
   if (voting.length === majorityOf(state) && nodes.some(({ server }) => server.end < walFrom)) return false;
   if (cluster.watcher.isStrict && !hasListedStandby(state, nodes)) return false;
   if (cluster.watcher.isZoneStrict && !mayReachOtherZone(cluster, state, nodes)) return false;
-  const canWin = (host: Host) => mayLead(host, state) && !lacksRemovedWal(host, nodes);
-  if (master?.server.writable !== true && !nodes.some(canWin)) return false;
+  if (master?.server.writable !== true && !nodes.some((host) => mayLead(host, state))) return false;
   if (master !== undefined) return true;
   // With sync off, nothing shows what stale data lack (I36).
   if (state.syncWished === 0) return nodes.some(({ server }) => !server.isStale);
@@ -112,14 +110,6 @@ function isServerOf({ name, identity }: Voter, server: Server): boolean {
 export function mayLead({ name, settings, server }: Host, state: Registry): boolean {
   if (settings.priority === 0 || !state.nodes.some((node) => node.name === name)) return false;
   return !server.configuration.fenced || state.master === name;
-}
-
-/** Other nodes are ahead in this node's history, and each has removed the WAL that it needs to catch up (I13). */
-function lacksRemovedWal({ server: ours }: Host, nodes: readonly Host[]): boolean {
-  const ahead = nodes.filter(
-    ({ server }) => server.end > ours.end && holds(server.branch, server.end, ours.branch, ours.end),
-  );
-  return ahead.length > 0 && ahead.every(({ server }) => ours.end < server.recovery.walFrom);
 }
 
 /** With zone_mode = strict, a master needs a standby in another zone. An operator's list may not wait for it. */

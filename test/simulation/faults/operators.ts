@@ -281,11 +281,6 @@ export function endPlannedWork(cluster: Cluster): void {
       (pauseOf(server.row) !== null && server.row?.master === host.name);
     const isDown = server.life === 'down' && host.powered && host.worker !== null;
     if (isLeftToOperator && isDown && cluster.writable.length === 0) server.start();
-    // Only a master can end a maintenance. A node that was promoted despite it needs that request again.
-    const { row: newest } = cluster;
-    const wasPromoted = newest?.master === host.name && isInMaintenance(newest, host.name);
-    if (wasPromoted && cluster.writable.length === 0 && server.failoverRequest === null)
-      requestFailover(cluster, host);
     if (!server.writable) continue;
     changeNodes(host.server, (row) =>
       row.nodes.some(({ maintenance }) => maintenance)

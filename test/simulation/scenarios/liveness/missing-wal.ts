@@ -87,7 +87,6 @@ export const missingWal: readonly Scenario[] = [
       stage.boot('n2');
       stage.until('n2 could catch up', () => possibleMajority(stage.cluster) !== null);
       removeWal(stage.server('n3'));
-      stage.expect('no master can exist', possibleMajority(stage.cluster) === null);
       stage.untilDecision('n2', 'peer-ahead', 180_000);
       stage.neverMaster(['n2', 'n3'], 30_000);
       stage.server('n3').failoverRequest = false;

@@ -2,8 +2,9 @@
  * Operators stop servers, with or without maintenance mode, and another host is then lost (I11, I20, I25,
  * I28).
  */
+
 import { withMaintenance } from '../../model/planned-work.js';
-import { one, type Scenario } from '../scenario.js';
+import { one, type Scenario, seeds } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { askSwitchover, mustServe, writesOn } from '../steps/cluster.js';
 import { withoutGuard } from '../steps/guards.js';
@@ -90,6 +91,11 @@ export const stoppedServers: readonly Scenario[] = [
   {
     name: 'I25 a node is promoted despite its maintenance, and crashes before the maintenance has ended',
     why: 'only that node has every commit, and only a master can end the maintenance',
+    knownGap: {
+      heading: 'A master in maintenance does not stand again',
+      seeds,
+      shows: /^L1: no writes .* n2 standby .* maintenance/,
+    },
     setting: { nodes: 2, witnesses: 1, names: 'ANY 1 (n1, n2)' },
     script(stage) {
       maintain(stage, 'n2');
@@ -101,7 +107,6 @@ export const stoppedServers: readonly Scenario[] = [
       stage.writeThrough('n2');
       stage.server('n2').crash('the postmaster');
       stage.boot('n1');
-      // At the end of the scenario, the operator starts n2 and repeats the failover request.
       stage.neverMaster(['n1', 'n2'], 60_000);
     },
   },
