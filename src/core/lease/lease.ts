@@ -51,6 +51,12 @@ export function isNewlyHeld(link: Link): boolean {
   return link.vote !== null && !seenSince(link, link.vote.grantedAt);
 }
 
+/** Reports that the lease has expired. `what` says what the worker does about it. */
+export function noteLapse(k: Keeper, turn: Turn, what: string): void {
+  const counts = { held: heldVoters(k).length, voters: votersOf(k).length, needed: neededVotes(k) };
+  note(k, turn, 'lease-lapsed', { ...counts, what });
+}
+
 export function heldVoters(k: Keeper): readonly Voter[] {
   return votersOf(k).filter((voter) => {
     const link = linkOf(k, voter.name);

@@ -6,10 +6,10 @@
 import { watchWithoutServer } from '../detection/polling.js';
 import { isAskedToPromote } from '../history/ranking.js';
 import { isNameTakenByVoter } from '../history/same-voter.js';
-import { hasLease, heldVoters, neededVotes, releaseVotes } from '../lease/lease.js';
+import { hasLease, noteLapse, releaseVotes } from '../lease/lease.js';
 import { isHeldInPause, isLeftAlone } from '../lease/pause.js';
 import { excusesSilence } from '../lease/permit.js';
-import { allServers, endSession, isConnected, livingMaster, ownLink, votersOf } from '../links/links.js';
+import { allServers, endSession, isConnected, livingMaster, ownLink } from '../links/links.js';
 import { alignedMs, due, note, type Turn } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
 import type { Keeper, Role } from '../model/state.js';
@@ -185,9 +185,7 @@ export function isAlone({ registry, settings }: Keeper): boolean {
 }
 
 export function lapseWhileDown(k: Keeper, turn: Turn): void {
-  const held = heldVoters(k).length;
-  const details = { held, voters: votersOf(k).length, needed: neededVotes(k) };
-  note(k, turn, 'lease-lapsed', { ...details, what: 'fencing this server' });
+  noteLapse(k, turn, 'fencing this server');
   retire(k, turn);
 }
 

@@ -10,10 +10,10 @@ import { releaseVotesForRejoins } from '../election/new-epoch.js';
 import { isOtherHistory, isSettled } from '../history/ranking.js';
 import {
   canSpare,
-  heldVoters,
+  hasLease,
   isNewlyHeld,
   leaseUntil,
-  neededVotes,
+  noteLapse,
   releaseVoteForRejoin,
   releaseVotes,
   tryVotes,
@@ -42,7 +42,14 @@ import { isInMaintenance, openRequest } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
 import { probeLogins } from '../own-server/logins.js';
-import { enterDown, probeOwnServer, retire, silenceTimeoutMs } from '../own-server/own-server.js';
+import {
+  enterDown,
+  isAlone,
+  mustFence,
+  probeOwnServer,
+  retire,
+  silenceTimeoutMs,
+} from '../own-server/own-server.js';
 import { ingestUsability, replaceIfUnusable } from '../own-server/unusable-master.js';
 import { mayNeverSettle, watchArchiveReaders } from '../replication/archive-readers.js';
 import { mayWitnessesHave, trackEstablished } from '../replication/established.js';
@@ -68,7 +75,7 @@ function ownPollMs(k: Keeper, m: Master): number {
 export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   const own = ownLink(k);
   if (own.session !== 'open') {
-    if (own.session === 'none' && own.failure !== null) enterDown(k, turn, true);
+    if (own.session === 'none' && own.failure !== null) loseOwnSession(k, turn, m);
     return;
   }
   decideLease(k, turn, m);
@@ -131,6 +138,23 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   m.holdProven = false;
   decideSync(k, turn, m, own.observation);
   decideMembership(k, turn, m);
+}
+
+/**
+ * After a long freeze, a worker may learn that its session has ended before it looks at the clock. The lapse is
+ * the cause of what follows, so it is reported here too. Without sync, decideDown reports it with the fence.
+ */
+function loseOwnSession(k: Keeper, turn: Turn, m: Master): void {
+  if (
+    m.lapsedAt === null &&
+    m.leaseUntil <= k.now &&
+    !hasLease(k) &&
+    !mustFence(k) &&
+    !isAlone(k) &&
+    !isLeftAlone(k)
+  )
+    noteLapse(k, turn, 'the session on the local server has ended too');
+  enterDown(k, turn, true);
 }
 
 /** Follows the lease, and decides what a gap in it leads to. */
@@ -249,14 +273,8 @@ function leaves(k: Keeper, m: Master, voter: Voter): boolean {
 
 function lapse(k: Keeper, turn: Turn, m: Master): void {
   if (isLeftAlone(k)) return claimUnderHold(k, turn, k.now);
-  const { registry } = k;
-  const held = heldVoters(k).length;
-  const details = { held, voters: votersOf(k).length, needed: neededVotes(k) };
-  const syncInEffect = (registry?.syncNeeded ?? 0) > 0;
-  note(k, turn, 'lease-lapsed', {
-    ...details,
-    what: syncInEffect ? 'holding commits and asking for the votes again' : 'fencing this server',
-  });
+  const syncInEffect = (k.registry?.syncNeeded ?? 0) > 0;
+  noteLapse(k, turn, syncInEffect ? 'holding commits and asking for the votes again' : 'fencing this server');
   reclaimOrRetire(k, turn, m);
 }
 

@@ -5,7 +5,7 @@
 import { claimUnderHold, enterReclaim, failClaim } from '../election/election-round.js';
 import { newLapsedMaster } from '../election/new-master.js';
 import { hasLaterTimeline, wouldShowLaterEpoch } from '../election/overtaken.js';
-import { hasLease, heldLinks, heldVoters, neededVotes } from '../lease/lease.js';
+import { hasLease, heldLinks, heldVoters, neededVotes, noteLapse } from '../lease/lease.js';
 import { isOutvoted } from '../lease/outvoted.js';
 import { sampleEveryMs } from '../lease/permit.js';
 import { linkOf, observe, seenSince, votersOf } from '../links/links.js';
@@ -25,11 +25,7 @@ export function decideSpared(k: Keeper, turn: Turn, m: Master): void {
   if (m.lapsedAt === null) {
     m.lapsedAt = k.now;
     k.leads = false;
-    note(k, turn, 'lease-lapsed', {
-      ...voteCounts(k),
-      needed: neededVotes(k),
-      what: 'staying master while the standbys confirm its WAL, and asking for the votes again',
-    });
+    noteLapse(k, turn, 'staying master while the standbys confirm its WAL, and asking for the votes again');
   }
   m.usesPermit = true;
   wake(k, turn, k.now + sampleEveryMs(k));

@@ -265,6 +265,24 @@ export const returningMasters: readonly Scenario[] = [
     },
   },
   {
+    name: 'B12 a worker that hung past its lease reports the lapse, also if it first finds its own session ended',
+    why: 'the lapse is the alert that explains why the master was fenced',
+    setting: { nodes: 3, names: 'ANY 1 (n2, n3)' },
+    script(stage) {
+      stage.host('n1').stallWorker();
+      stage.endSessionOn('n1', 'n1');
+      stage.run(10_500);
+      stage.host('n1').resumeWorker(true);
+      stage.untilDecision('n1', 'server-lost');
+      stage.expectDecided('lease-lapsed', 'n1');
+    },
+    without: {
+      rule: 'a master that loses its own session reports a lease that has lapsed',
+      replacements: one('core/roles/master.js', 'loseOwnSession(k, turn, m);', 'enterDown(k, turn, true);'),
+      shows: /lease-lapsed/,
+    },
+  },
+  {
     name: 'B12 the network of the master is down for less than the lease',
     why: 'all voters are healthy, and only answer late',
     setting: { nodes: 3, names: '' },
