@@ -7,6 +7,7 @@ import { accessSync, constants, existsSync, readdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { nearestExisting } from '../disk/free-space.js';
+import { isTemporary } from '../files/access.js';
 import { describeFailure, runProgram } from '../run-command.js';
 import { filesWhere } from '../worker-files.js';
 import { askSource, type CopySource, tryStreaming } from './copy-source.js';
@@ -143,7 +144,7 @@ const writtenAgain: readonly string[] = [
 
 /** True if the directory is missing or empty, or has only such files. */
 export function holdsNoServer(dataDirectory: string): boolean {
-  return listContents(dataDirectory).every((name) => writtenAgain.includes(name));
+  return listContents(dataDirectory).every((name) => writtenAgain.includes(name) || isTemporary(name));
 }
 
 /**

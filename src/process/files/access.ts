@@ -1,6 +1,6 @@
 /** Who gets a new file, and which file a path of the operator's stands for. */
 import { lstatSync, readlinkSync, realpathSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 
 export interface Ids {
   readonly uid: number;
@@ -43,9 +43,17 @@ export function fileBehind(given: string): string {
   throw new Error(`${given} is a loop of symbolic links`);
 }
 
-/** Worker and guard may write the same file at the same time. */
+/**
+ * Worker and guard may write the same file at the same time, so the name has the pid. Backup tools skip names
+ * that begin with pgsql_tmp. They would fail on a file that root has created and not yet given to its owner.
+ */
 export function temporaryFor(path: string): string {
-  return `${path}.${process.pid}.pgkeeper`;
+  return join(dirname(path), `pgsql_tmp.${basename(path)}.${process.pid}.pgkeeper`);
+}
+
+/** True for the name of a file that is being written, or that a killed process has left. */
+export function isTemporary(name: string): boolean {
+  return /\.\d+\.pgkeeper$/.test(name);
 }
 
 export function hasCode(error: unknown, ...codes: readonly string[]): boolean {

@@ -19,6 +19,7 @@ import type pg from 'pg';
 import { copyFrom } from '../../../src/process/copy/base-copy.js';
 import { sourceProblem } from '../../../src/process/copy/source-fitness.js';
 import { endOrphans } from '../../../src/process/copy/unfinished-data.js';
+import { isTemporary, temporaryFor } from '../../../src/process/files/access.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
@@ -135,6 +136,16 @@ describe('a source that is lost while it is copied', { concurrency: false }, () 
     } finally {
       for (const client of clients) await client.end();
     }
+  });
+
+  test('the source can be copied while its worker writes a file that the server cannot read yet', async (context) => {
+    const unfinished = temporaryFor(join(source.dataDirectory, 'pgkeeper.lines.json'));
+    writeFileSync(unfinished, '', { mode: 0 });
+    context.after(() => rmSync(unfinished));
+    const dataDirectory = freshFolder(folder, 'during-write');
+    await copyFrom({ source: source.conninfo(), dataDirectory, binDirectory: installation.binDirectory });
+    assert.ok(existsSync(join(dataDirectory, 'PG_VERSION')));
+    assert.deepEqual(readdirSync(dataDirectory).filter(isTemporary), []);
   });
 
   test('a complete copy replaces the data, keeps symbolic links and removes leftovers', async () => {
