@@ -89,10 +89,21 @@ export async function probeReceiver(
     return problem === null ? null : `${place}: ${problem}`;
   } catch (error) {
     // The message about an invalid conninfo may quote a part of its password.
-    return place === '' || error instanceof ConninfoError
-      ? unfit
-      : `${place}: ${classifyFailure(error).message}`;
+    return place === '' || error instanceof ConninfoError ? unfit : `${place}: ${withEnglishCause(error)}`;
   }
+}
+
+/** Workers and commands recognise two errors by their English words. The server may use another language. */
+function withEnglishCause(error: unknown): string {
+  const { message } = classifyFailure(error);
+  const state = sqlStateOf(error);
+  const segment = /\b[0-9A-F]{24}\b/.exec(message)?.[0];
+  if (state === '58P01' && segment !== undefined)
+    return `requested WAL segment ${segment} has already been removed`;
+  const isSlotTaken = state === '55006' && !message.includes('is active for PID');
+  return isSlotTaken
+    ? `replication slot is active for PID ${/\d+(?=\D*$)/.exec(message)?.[0]}: ${message}`
+    : message;
 }
 
 /** True only if the server at `conninfo` answers that it has removed the WAL that the receiver asks for. */

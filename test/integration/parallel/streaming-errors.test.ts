@@ -1,6 +1,6 @@
 /** A standby that does not stream: its worker finds PostgreSQL's error, and a command on another node sees it. */
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import pg from 'pg';
@@ -8,12 +8,16 @@ import { withSession } from '../../../src/cluster/connection/session.js';
 import { answerOf, pollCluster } from '../../../src/cluster/polls/cluster-poll.js';
 import { localCause } from '../../../src/cluster/polls/why-not-streaming.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
-import type { TestNode } from '../../../src/testbed/cluster.js';
+import { makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, isStreaming, registryOf, stepsOn } from '../../support/failover-cluster.js';
+import { german, makeGermanLocale } from '../../support/german-locale.js';
+import { skipLoudly } from '../../support/skip.js';
 
 describe('the error of a standby that does not stream', { concurrency: false }, () => {
+  const locales = makeTestFolder();
+  const hasGerman = makeGermanLocale(locales);
   let three: FailoverCluster;
   let master: TestNode;
   let standby: TestNode;
@@ -42,7 +46,10 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
     await master.server.query('select pg_reload_conf()');
   });
 
-  after(() => three.remove());
+  after(async () => {
+    await three.remove();
+    rmSync(locales, { recursive: true });
+  });
 
   async function set({ server }: TestNode, name: string, value: string): Promise<void> {
     await server.query(`alter system set ${name} = ${pg.escapeLiteral(value)}`);
@@ -109,6 +116,16 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
       await three.untilWriting();
     }
     await master.server.query('checkpoint');
+    await connectWith({});
+    await untilReported(/requested WAL segment [0-9A-F]{24} has already been removed/);
+  });
+
+  step('removed WAL is recognised if the master writes its messages in German', async (context) => {
+    if (!hasGerman) return skipLoudly(context, 'localedef cannot make a German locale here');
+    await set(master, 'lc_messages', german);
+    await connectWith({ user: 'barred' });
+    await untilReported(/pg_hba.conf/);
+    context.diagnostic(await cause());
     await connectWith({});
     await untilReported(/requested WAL segment [0-9A-F]{24} has already been removed/);
   });

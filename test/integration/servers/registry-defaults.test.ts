@@ -3,8 +3,6 @@
  * those that they open over dblink. Neither does the language of messages, nor the name of a foreign session.
  */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
@@ -15,15 +13,13 @@ import { until } from '../../../src/testbed/until.js';
 import { BrokenServer } from '../../support/broken-servers.js';
 import { byHand } from '../../support/by-hand.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { german, makeGermanLocale } from '../../support/german-locale.js';
 import { refusal } from '../../support/refusal.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const servers = new RegistryServers();
-const german = 'de_DE.UTF-8';
-const hasGerman =
-  spawnSync('localedef', ['-i', 'de_DE', '-f', 'UTF-8', join(servers.folder, german)]).status === 0;
-process.env['LOCPATH'] = servers.folder;
+const hasGerman = makeGermanLocale(servers.folder);
 
 /** The defaults under test are those of this role, so that the test's own sessions keep the usual ones. */
 const role = 'unusual';
