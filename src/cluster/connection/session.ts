@@ -232,3 +232,11 @@ export async function withReusedSession<T>(
   const session = await connectBy(borrowClient, conninfo);
   return useBorrowed(session.client, () => run(session));
 }
+
+/** The value of a setting on the session's server. Empty if it has none. */
+export async function settingOn({ client }: Session, name: string): Promise<string> {
+  const { rows } = await client.query<{ text: string | null }>('select current_setting($1, true) as text', [
+    name,
+  ]);
+  return rows[0]?.text ?? '';
+}

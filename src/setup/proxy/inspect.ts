@@ -1,7 +1,7 @@
 /** Reads what the proxy's files depend on. It changes nothing. */
 
 import { isIP } from 'node:net';
-import type { Session } from '../../cluster/connection/session.js';
+import { type Session, settingOn } from '../../cluster/connection/session.js';
 import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
@@ -47,13 +47,6 @@ export async function registeredCluster(session: Session): Promise<ClusterPoll> 
   const cluster = await pollWithReplicas(session);
   if (cluster === null) throw refused('no node is registered', ['On the first node: pgkeeper init']);
   return cluster;
-}
-
-export async function settingOn({ client }: Session, name: string): Promise<string> {
-  const { rows } = await client.query<{ text: string | null }>('select current_setting($1, true) as text', [
-    name,
-  ]);
-  return rows[0]?.text ?? '';
 }
 
 export const consolesOn = (session: Session): Promise<string> => settingOn(session, consolesSetting);

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseChanges } from '../../../src/cli/commands/set/arguments.js';
 import { bareNumberWarnings } from '../../../src/cli/commands/set/bare-numbers.js';
+import { droppedHostPartWarnings } from '../../../src/cli/commands/set/dropped-host-parts.js';
 import { driftFindings } from '../../../src/cluster/diagnosis/prerequisites/drift.js';
 import { outcomesOf } from '../../../src/cluster/requests/settings/outcome.js';
 import { failoverMsOf, leaseName, timingSteps } from '../../../src/cluster/requests/settings/timing-plan.js';
@@ -183,4 +184,18 @@ test('check does not print a differing value that has a password', () => {
   );
   assert.match(found?.text ?? '', /a value with a password on n1; 'backup %p' on n2$/);
   assert.doesNotMatch(JSON.stringify(found), /secret/);
+});
+
+test('adding one part to host_setup warns if the other part is dropped', () => {
+  const warnings = (value: string | null, current: string) =>
+    droppedHostPartWarnings({ 'pg_keeper.host_setup': value }, current);
+  assert.match(warnings('pool', 'backups').join(), /no longer has "backups".*host_setup='pool, backups'$/);
+  assert.match(warnings('backups', 'pool').join(), /no longer has "pool"/);
+  for (const [value, current] of [
+    ['pool', ''],
+    ['pool, backups', 'backups'],
+    ['pool', 'pool, backups'],
+    [null, 'pool'],
+  ] as const)
+    assert.deepEqual(warnings(value, current), []);
 });

@@ -1,7 +1,7 @@
 /** `pgkeeper set`: changes settings on every node, or lists what it has set. */
 
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
-import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { type Session, settingOn, withSession } from '../../../cluster/connection/session.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { exitCodeOfChange } from '../../../cluster/requests/change-procedure.js';
 import { beginChange, type NodeAnswers, withAnswers } from '../../../cluster/requests/node-answers.js';
@@ -22,11 +22,13 @@ import {
 import { foreignRowsText } from '../../../postgres/registry/foreign-rows.js';
 import { readArchiveSetting } from '../../../process/archive/archive-access.js';
 import { riskWarnings } from '../../../settings/cluster/risks.js';
+import { hostSetupSetting } from '../../../settings/host-setup.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { parseChanges } from './arguments.js';
 import { bareNumberWarnings } from './bare-numbers.js';
+import { droppedHostPartWarnings } from './dropped-host-parts.js';
 import { keepingGate } from './keep-gate.js';
 import { archiveWarnings, isArchiveAccessApplied, withCommonCommand } from './restore-command.js';
 
@@ -84,6 +86,7 @@ async function change(
     ...completions,
     ...riskWarnings(changes),
     ...bareNumberWarnings(changes, await readParameters(master.client)),
+    ...droppedHostPartWarnings(changes, await settingOn(master, hostSetupSetting)),
     ...(await makeChange({ master, answers, changes, timeoutMs })),
   ];
   const replicas = replicasOf(cluster.registry).map(({ name }) => name);

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { withSession } from '../../../cluster/connection/session.js';
+import { settingOn, withSession } from '../../../cluster/connection/session.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { lookUpAccount } from '../../../process/accounts.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
@@ -24,7 +24,7 @@ import { isRoot } from '../../host/owner.js';
 import { consoleAt } from '../changes.js';
 import type { ClusterAccess } from '../cluster-access.js';
 import { type FilePlan, type FileWrite, hashOf, planFiles, usualPoolUser } from '../files.js';
-import { type Inspection, inspectCluster, registeredCluster, settingOn } from '../inspect.js';
+import { type Inspection, inspectCluster, registeredCluster } from '../inspect.js';
 import { findManager, type Manager } from '../managed/manager.js';
 import { withIncluded } from '../managed/worker-files.js';
 import { consoleOf, registeredPools } from '../needs.js';
