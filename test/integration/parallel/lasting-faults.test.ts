@@ -232,11 +232,8 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       code: 'failover',
       message: /would be blocked.*priority 0/,
       apply: async () => {
-        const repairs = [
-          await setting(n2, 'pg_keeper.priority', '0')(),
-          await setting(n3, 'pg_keeper.priority', '0')(),
-        ];
-        return () => Promise.all(repairs.map((repair) => repair()));
+        await run('set', 'pg_keeper.priority=0');
+        return () => run('set', '--reset', 'pg_keeper.priority');
       },
     },
     {
