@@ -29,23 +29,21 @@ export const isManagedPool = (settings: ReadonlyMap<string, string>): boolean =>
 /** The file in which the folder of `proxy-config` remembers the operator's options. */
 export const savedFileName = 'proxy-config.json';
 
-/** The data directory of the worker that manages the proxies. Null if they are manual, or if the file is damaged. */
-export function managerIn(savedText: string): string | null {
+/** What root has recorded about its installation. Null if there is none, or if the file is damaged. */
+function installationIn(savedText: string): { readonly managedBy?: string; readonly loaded?: object } | null {
   try {
-    return JSON.parse(savedText).installation.managedBy ?? null;
+    return JSON.parse(savedText).installation ?? null;
   } catch {
     return null;
   }
 }
 
+/** The data directory of the worker that manages the proxies. Null if they are manual, or if the file is damaged. */
+export const managerIn = (savedText: string): string | null => installationIn(savedText)?.managedBy ?? null;
+
 /** Whether root's saved options record a running PgBouncer. */
-export function hasPoolIn(savedText: string): boolean {
-  try {
-    return 'pgbouncer' in JSON.parse(savedText).installation.loaded;
-  } catch {
-    return false;
-  }
-}
+export const hasPoolIn = (savedText: string): boolean =>
+  Object.hasOwn(installationIn(savedText)?.loaded ?? {}, 'pgbouncer');
 
 /** What the pool's files allow. The worker lowers the settings of the running pool while several databases are busy. */
 export interface PoolLimits {

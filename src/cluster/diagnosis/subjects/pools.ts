@@ -90,9 +90,8 @@ export function noPoolFindings(
 
 /** What the master's worker has found, and what a former master has found in other pools. */
 function probedFaults(cluster: ClusterPoll): readonly PoolFault[] {
-  const polls = [masterOf(cluster), ...cluster.nodes.map(answered)];
-  const all = polls.flatMap((poll) => poll?.logins?.poolFaults ?? []);
-  // The master is among the polls twice, so compare positions and not objects.
+  const polls = new Set([masterOf(cluster), ...cluster.nodes.map(answered)]);
+  const all = [...polls].flatMap((poll) => poll?.logins?.poolFaults ?? []);
   return all.filter((fault, at) => all.findIndex(({ address }) => address === fault.address) === at);
 }
 
