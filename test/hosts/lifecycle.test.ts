@@ -5,7 +5,7 @@ import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { runtimePathsOf } from '../../src/process/systemd/installed-units.js';
 import { until } from '../../src/testbed/until.js';
-import { asPostgres, debian, debianUnit, PackagedCluster } from '../support/packaged-cluster.js';
+import { asPostgres, debian, debianMajor, debianUnit, PackagedCluster } from '../support/packaged-cluster.js';
 import { network, type SystemdHost } from '../support/systemd-hosts.js';
 
 const cluster = new PackagedCluster();
@@ -66,6 +66,20 @@ cluster.step("a start request does not interrupt root's start", async () => {
     rm -r ${dropIns}; systemctl daemon-reload; wc -l </run/starts`);
   assert.equal(starts, '1');
 });
+
+for (const verb of ['stop', 'restart'])
+  cluster.step(`systemctl ${verb} during the worker's start of the server is a fast shutdown`, async () => {
+    const [standby] = (await cluster.untilWhole()).standbys;
+    // Debian's start job lasts for 2 s after the server has begun to accept connections.
+    const log = await standby.run(`log=/var/log/postgresql/postgresql-${debianMajor}-main.log
+      lines=$(wc -l <$log)
+      kill -9 ${await cluster.postmaster(standby)}
+      until [ "$(systemctl show -P SubState ${debianUnit})" = start ] && pg_isready -q; do sleep 0.05; done
+      timeout 60 systemctl ${verb} ${debianUnit}
+      tail -n +$((lines + 1)) $log`);
+    assert.deepEqual(log.match(/received \w+ shutdown request/g), ['received fast shutdown request']);
+    await standby.run(`systemctl start ${debianUnit}`);
+  });
 
 cluster.step('systemctl reload works after pgkeeper restart', async () => {
   const { master } = await cluster.untilWhole();

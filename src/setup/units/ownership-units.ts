@@ -120,6 +120,22 @@ StandardError=socket
 const hasJob = (unit: string, types: string): string =>
   `systemctl list-jobs --no-legend -- "${unit}" | grep -qE " (${types}) "`;
 
+/**
+ * Waits until the unit $0 has started, if a stop would signal all its processes, as Debian's does. pg_ctl gives
+ * up its own wait for a long recovery after 60 s, and the start then ends.
+ */
+function awaitStartScript(): string {
+  const has = (property: string, value: string): string =>
+    `[ "$(systemctl show --property=${property} --value -- "$0")" = ${value} ]`;
+  return [
+    `${has('KillMode', 'control-group')} || exit 0`,
+    'tries=0',
+    `while ${has('ActiveState', 'activating')} && [ $((tries += 1)) -le 700 ]`,
+    'do sleep 0.1',
+    'done',
+  ].join('; ');
+}
+
 function handoverService({ server, worker, program, dataDirectory }: Ownership, stem: string): string {
   const isActive = 'systemctl is-active --quiet -- "$0"';
   const awaitJobs = `${isActive} || exit 0; sleep ${jointJobsMs / 1000}`;
@@ -144,6 +160,9 @@ RuntimeDirectory=${stem}-handover
 ExecStop=-${command(['/bin/sh', '-c', awaitJobs, server])}
 # Only a stop job causes a handover. A restart job stays a restart in place.
 ExecStop=-${command(['/bin/sh', '-c', handOver, server, ...program, 'before-stop', '-D', dataDirectory])}
+# The worker may have started the server a moment ago. systemd would interrupt that start with SIGTERM to
+# every process, instead of a fast shutdown, and PostgreSQL can then hang for good.
+ExecStop=-${command(['/bin/sh', '-c', awaitStartScript(), server])}
 # A worker that restarts too must be back before the shutdown begins, or its guard would kill a master.
 # systemd would start it after the server. This lets the worker's job run now, and waits for it.
 ExecStop=-${command(['/bin/sh', '-c', startWorker, server, worker])}
