@@ -5,6 +5,7 @@ import { basename } from 'node:path';
 import { readProcFile } from '../../../process/process-stat.js';
 import { runProgram } from '../../../process/run-command.js';
 import { ownersOf } from '../../../process/socket-owners.js';
+import { unitInCgroup } from '../../../process/systemd/installed-units.js';
 import type { ProxyService } from '../../../process/systemd/proxy-units.js';
 import { childrenOf, listensAt, socketsOf, tcpSockets } from '../../../process/tcp-sockets.js';
 import { type Endpoint, endpointText } from '../../../proxy/haproxy-cfg.js';
@@ -124,9 +125,11 @@ export function refuseUsedPort(unit: Unit, { host, port }: Endpoint, flag: strin
   const own = new Set(socketsOf(processesOf(unit)).map(({ file }) => file));
   const foreign = tcpSockets().filter((one) => listensAt(one, host, port) && !own.has(one.file));
   if (foreign.length === 0) return;
-  const owners = ownersOf(foreign.map(({ file }) => ({ address: host, file }))).map(
-    (pid) => `${readProcFile(pid, 'comm').trim()} (pid ${pid})`,
-  );
+  const pids = ownersOf(foreign.map(({ file }) => ({ address: host, file })));
+  // systemd may have restarted the unit since it was read, as it does every second after a failed start.
+  const outside = pids.filter((pid) => unitInCgroup(readProcFile(pid, 'cgroup')) !== unit.service.unit);
+  if (pids.length > 0 && outside.length === 0) return;
+  const owners = outside.map((pid) => `${readProcFile(pid, 'comm').trim()} (pid ${pid})`);
   throw refused(
     `${endpointText({ host, port })} is in use outside ${unit.service.unit}${owners.length === 0 ? '' : `, by ${owners.join(', ')}`}`,
     [`Stop that program${flag === null ? '' : `, or give another port with ${flag}`}.`],
