@@ -53,7 +53,7 @@ function step(name: string, work: () => Promise<void>) {
       await load.assertSound((await cluster.untilWhole()).master);
     } catch (error) {
       const journal =
-        "journalctl -u 'pgkeeper*' -u pgbouncer | grep -v 'tls_sbufio\\|stats:' | tail -30 | cut -c8-300";
+        "journalctl -u 'pgkeeper*' -u pgbouncer -u haproxy | grep -v 'tls_sbufio\\|stats:\\| via \\|: \\[[A-Z]*\\] ' | tail -120 | cut -c8-300";
       const logs = await cluster.onAll(async (host) => (await host.attempt(journal)).text);
       throw withLogs(error, logs.join('\n'));
     }
