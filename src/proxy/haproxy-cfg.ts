@@ -81,6 +81,25 @@ const changeOfUser = `
     group haproxy
 .endif`;
 
+/**
+ * Adds TLS to the role checks of one node. HAProxy gives a check only `inter` for its own handshake. A busy worker would
+ * fail every check, and their repetition would keep it busy. Here the handshake counts toward `timeout check`.
+ * A role check shows no secret, and the certificate may be for another name.
+ */
+function tlsRelay(label: string, socket: string, listener: string): string {
+  return `# The checks of this node's worker pass through here, which gives their TLS handshake more time.
+listen tls-${label}
+    no log
+    bind ${socket}
+    timeout connect 3s
+    timeout server-fin 100ms
+    retries 0
+    srvtcpka-idle 1s
+    srvtcpka-cnt 1
+    server ${label} ${listener} ssl verify none
+`;
+}
+
 export function haproxyCfg(plan: HaproxyPlan): string {
   const { bind, writePort, readPort, failoverMs, checkMs, maxLagBytes, dnsNames = [] } = plan;
   const linesFor =
@@ -97,10 +116,13 @@ export function haproxyCfg(plan: HaproxyPlan): string {
     endpointText(endpoint) +
     (dnsNames.includes(endpoint.host) ? ' resolvers dns resolve-prefer ipv4 resolve-opts allow-dup-ip' : '');
   const silence = `tcp-ut ${Math.ceil(Math.max(plan.tcpTimeoutMs ?? 15_000, failoverMs) / 1000)}s`;
-  // A role check shows no secret, and the certificate may be for another name.
-  const asking = ({ listener }: ProxyNode): string =>
-    `${address(listener)} check${listener.hasTls ? ' check-ssl verify none' : ''}`;
   const judge = `abns@pgkeeper-${bind.replace(/[^\w.-]/g, '_').slice(0, 60)}-${writePort}`;
+  const relayOf = (node: ProxyNode): string => `${judge}-tls${plan.nodes.indexOf(node) + 1}`;
+  const asking = (node: ProxyNode): string =>
+    `${node.listener.hasTls ? relayOf(node) : address(node.listener)} check`;
+  const relays = plan.nodes.flatMap((node, place) =>
+    node.listener.hasTls ? tlsRelay(labelOf(node.name, place), relayOf(node), address(node.listener)) : [],
+  );
   const waitMs = waitMsOf(failoverMs);
   const retryMs = Math.min(checkMs, 1000);
   // A held check and its round trip must fit into `timeout check`, with time to spare for a busy worker.
@@ -172,7 +194,7 @@ backend primary
 ${each((label, node) => `server ${label} ${asking(node)} inter ${checkMs}ms`)}
 
 # Each worker's last answer counts until its next one. Only a "no" has the header, and no worker before 0.7.0 sends it.
-${steppedDown.join('\n')}
+${[...steppedDown, ...relays].join('\n')}
 # Up while the judge wants to keep the last master, and that server answers. So no client is sent to a frozen one.
 # It takes three checks, so that the worker has been asked again by then.
 backend kept

@@ -1,10 +1,14 @@
 /** Where HAProxy sends new connections, how long they wait, and its held role checks. The nodes are fakes. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { describe, type TestContext, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ListenerOptions } from '../../../src/http/listener.js';
-import { waitMsOf } from '../../../src/proxy/haproxy-cfg.js';
+import { type ProxyNode, waitMsOf } from '../../../src/proxy/haproxy-cfg.js';
+import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
 import { FakeNode } from '../../support/fake-node.js';
@@ -25,6 +29,18 @@ function certificateFor(context: TestContext): ListenerOptions['tls'] {
   const folder = folderFor(context);
   makeCertificates(folder);
   return { certFile: join(folder, 'server.crt'), keyFile: join(folder, 'server.key') };
+}
+
+/** The node with another port for its listener, on which each connection is accepted at once and served later. */
+async function withSlowListener(context: TestContext, node: ProxyNode, delayMs: number): Promise<ProxyNode> {
+  const listener = { ...node.listener, port: await freePort(node.listener.host) };
+  const relay = createServer((socket) => {
+    socket.on('error', () => undefined);
+    setTimeout(() => pipeline(socket, connect(node.listener), socket, () => socket.destroy()), delayMs);
+  });
+  await once(relay.listen(listener), 'listening');
+  context.after(() => relay.close());
+  return { ...node, listener };
 }
 
 /** The nodes that connections reach which are opened during `work`, one every 2 ms. */
@@ -69,12 +85,25 @@ for (const program of programs)
       assert.deepEqual(new Set(await Promise.all(reads)), new Set(['a']));
     });
 
+    test('over HTTPS, workers that need 300 ms for each handshake keep their roles', async (context) => {
+      const [a, b, c] = await threeNodes(certificateFor(context));
+      const nodes = await Promise.all([a, b, c].map(({ place }) => withSlowListener(context, place, 300)));
+      const proxy = await ProxyOfFakes.start(context, program, [a, b, c], { nodes });
+      assert.equal(await proxy.write(), 'a');
+      await until('the master serves no reads', () => proxy.log.includes('replica/a is DOWN'));
+      await delay(2000);
+      assert.doesNotMatch(proxy.log, /Layer6 timeout/);
+      assert.notEqual(await proxy.read(), 'a');
+      // Only the check of /stepped-down has told HAProxy that this master stays without its worker.
+      await a.become('dead');
+      await until('the role check has failed', () => proxy.log.includes('primary/a is DOWN'));
+      assert.equal(await proxy.write(), 'a');
+    });
+
     for (const scheme of ['HTTP', 'HTTPS'])
       test(`over ${scheme}, the workers hold the checks, and HAProxy follows the role and the lag`, async (context) => {
         const [a, b, c] = await threeNodes(scheme === 'HTTP' ? null : certificateFor(context));
-        // The interval also limits the TLS handshakes, and one process serves those of all nodes here.
-        const checkMs = scheme === 'HTTP' ? 100 : 300;
-        const proxy = await ProxyOfFakes.start(context, program, [a, b, c], { maxLagBytes: 1000, checkMs });
+        const proxy = await ProxyOfFakes.start(context, program, [a, b, c], { maxLagBytes: 1000 });
         assert.equal(await proxy.write(), 'a');
         await delay(1000);
         const [from, since] = [proxy.log.length, performance.now()];
