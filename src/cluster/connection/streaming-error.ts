@@ -21,7 +21,7 @@ export async function localStreamingError(
   const receiver = await withClient(conninfo, login, readReceiver).catch(() => configuredReceiver(directory));
   const error =
     receiver === null ? null : await probeReceiver(receiver, { home: homeOfServer(directory.path) });
-  return error === null ? null : oneLine(error);
+  return error === null ? null : oneLine(error.message);
 }
 
 function configuredReceiver({ contents }: DataDirectory): Receiver {

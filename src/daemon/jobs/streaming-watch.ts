@@ -137,12 +137,9 @@ export class StreamingWatch {
           timeoutMs,
         )
       ).rows.length > 0;
-    if (
-      found === null ||
-      (/is active for PID/.test(found) && (await withClient(ownConninfo, login, hasReceiver)))
-    )
+    if (found === null || (found.isSlotInUse === true && (await withClient(ownConninfo, login, hasReceiver))))
       return this.#session.end();
-    const error = oneLine(found) + (needsArchive ? `; ${guardCausesCopy}` : '');
+    const error = oneLine(found.message) + (needsArchive ? `; ${guardCausesCopy}` : '');
     warnings.warn('streaming', `this standby does not stream: ${error}`);
     await this.#session.run(ownConninfo, timeoutMs, (client) => showStreamingError(client, error));
     if (signal.aborted) this.#session.end();

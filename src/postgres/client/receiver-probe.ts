@@ -36,6 +36,15 @@ export interface ReceiverProbeOptions {
   readonly signal?: AbortSignal;
 }
 
+export interface ReceiverError {
+  /** It contains no password. */
+  readonly message: string;
+  /** Another WAL receiver holds the standby's slot. That may be the standby's own. */
+  readonly isSlotInUse?: boolean;
+}
+
+const objectInUse = '55006';
+const undefinedFile = '58P01';
 const timeoutMs = 3000;
 /** If the network fails during a trial, the WAL sender releases the slot after this time. */
 const senderOptions = '-c wal_sender_timeout=2s';
@@ -69,48 +78,46 @@ export async function readReceiver(client: pg.Client): Promise<Receiver | null> 
 }
 
 /**
- * Returns the error without passwords, or null if the upstream server would send WAL. A stream that the
- * workers have stopped is no error. Never rejects.
+ * Returns null if the upstream server would send WAL. A stream that the workers have stopped is no error.
+ * Never rejects.
  */
 export async function probeReceiver(
   receiver: Receiver,
   options: ReceiverProbeOptions = {},
-): Promise<string | null> {
-  if (receiver.conninfo === '') return 'primary_conninfo is empty';
+): Promise<ReceiverError | null> {
+  if (receiver.conninfo === '') return { message: 'primary_conninfo is empty' };
   if (leadsNowhere(receiver.conninfo)) return null;
   let place = '';
   try {
     const conninfo = probeConninfo(receiver.conninfo, options.home);
     const { host, port, database } = targetIn(resolveKeywords(conninfo));
     // In a URI, an unencoded @ or / moves parts of the password into these fields.
-    if (isUri(receiver.conninfo) && /.@/.test(`${host} ${database}`)) return unfit;
+    if (isUri(receiver.conninfo) && /.@/.test(`${host} ${database}`)) return { message: unfit };
     place = `${host}:${port}`;
     const problem = await ask(conninfo, receiver, options.signal);
-    return problem === null ? null : `${place}: ${problem}`;
+    return problem === null ? null : { message: `${place}: ${problem}` };
   } catch (error) {
     // The message about an invalid conninfo may quote a part of its password.
-    return place === '' || error instanceof ConninfoError ? unfit : `${place}: ${withEnglishCause(error)}`;
+    if (place === '' || error instanceof ConninfoError) return { message: unfit };
+    return { message: `${place}: ${messageOf(error)}`, isSlotInUse: sqlStateOf(error) === objectInUse };
   }
 }
 
-/** Workers and commands recognise two errors by their English words. The server may use another language. */
-function withEnglishCause(error: unknown): string {
+/**
+ * A poll carries only the message, and released commands recognise removed WAL by its English words. The
+ * server may use another language.
+ */
+function messageOf(error: unknown): string {
   const { message } = classifyFailure(error);
-  const state = sqlStateOf(error);
-  const segment = /\b[0-9A-F]{24}\b/.exec(message)?.[0];
-  if (state === '58P01' && segment !== undefined)
-    return `requested WAL segment ${segment} has already been removed`;
-  const isSlotTaken = state === '55006' && !message.includes('is active for PID');
-  return isSlotTaken
-    ? `replication slot is active for PID ${/\d+(?=\D*$)/.exec(message)?.[0]}: ${message}`
-    : message;
+  const segment = sqlStateOf(error) === undefinedFile ? /\b[0-9A-F]{24}\b/.exec(message)?.[0] : undefined;
+  return segment === undefined ? message : `requested WAL segment ${segment} has already been removed`;
 }
 
 /** True only if the server at `conninfo` answers that it has removed the WAL that the receiver asks for. */
 export function isWalRemoved(conninfo: string, receiver: Receiver): Promise<boolean> {
   return ask(conninfo, { ...receiver, slot: '' }).then(
     () => false,
-    (error: unknown) => sqlStateOf(error) === '58P01',
+    (error: unknown) => sqlStateOf(error) === undefinedFile,
   );
 }
 

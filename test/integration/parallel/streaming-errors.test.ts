@@ -8,6 +8,9 @@ import { withSession } from '../../../src/cluster/connection/session.js';
 import { answerOf, pollCluster } from '../../../src/cluster/polls/cluster-poll.js';
 import { localCause } from '../../../src/cluster/polls/why-not-streaming.js';
 import { withKeywords } from '../../../src/core/formats/conninfo.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { discardClient, openClient } from '../../../src/postgres/client/connect.js';
+import { probeReceiver } from '../../../src/postgres/client/receiver-probe.js';
 import { makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
@@ -128,6 +131,29 @@ describe('the error of a standby that does not stream', { concurrency: false }, 
     context.diagnostic(await cause());
     await connectWith({});
     await untilReported(/requested WAL segment [0-9A-F]{24} has already been removed/);
+  });
+
+  step('a slot that another receiver holds is recognised in any language', async () => {
+    const [row] = await master.server.query<{ wal: string; id: string }>(
+      `select lsn as wal, system_identifier::text as id
+         from pg_create_physical_replication_slot('held', true), pg_control_system()`,
+    );
+    assert.ok(row);
+    const wanted = { systemIdentifier: row.id, position: parseLsn(row.wal), from: parseLsn(row.wal) };
+    const errorOf = (slot: string) => probeReceiver({ conninfo: working, slot, wanted });
+    const holder = await openClient(working, {
+      applicationName: 'holder',
+      connectTimeoutMs: 5000,
+      replication: true,
+    });
+    try {
+      const streaming = new Promise((resolve) => holder.connection.once('replicationStart', resolve));
+      await Promise.race([streaming, holder.query(`START_REPLICATION SLOT held ${row.wal}`)]);
+      assert.equal((await errorOf('held'))?.isSlotInUse, true);
+      assert.equal((await errorOf('absent'))?.isSlotInUse, false);
+    } finally {
+      discardClient(holder);
+    }
   });
 
   step('without a worker the error is not known, and no election took place', async () => {

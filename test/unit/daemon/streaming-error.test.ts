@@ -61,7 +61,8 @@ test('a reported error keeps its language, and loses passwords and control chara
 });
 
 test('a malformed primary_conninfo is never quoted', async () => {
-  const errorOf = (conninfo: string) => probeReceiver({ conninfo, slot: '', wanted: null });
+  const errorOf = async (conninfo: string) =>
+    (await probeReceiver({ conninfo, slot: '', wanted: null }))?.message;
   assert.equal(await errorOf(''), 'primary_conninfo is empty');
   for (const conninfo of [
     'host=127.0.0.1 password=top secret',
@@ -78,5 +79,5 @@ test('a malformed primary_conninfo is never quoted', async () => {
 test('an address at which nothing listens is named, with the error', async () => {
   const port = await freePort('127.0.0.1');
   const error = await probeReceiver({ conninfo: `host=127.0.0.1 port=${port}`, slot: '', wanted: null });
-  assert.match(error ?? '', new RegExp(`^127.0.0.1:${port}: .*ECONNREFUSED`));
+  assert.match(error?.message ?? '', new RegExp(`^127.0.0.1:${port}: .*ECONNREFUSED`));
 });
