@@ -86,7 +86,9 @@ async function change(
     ...completions,
     ...riskWarnings(changes),
     ...bareNumberWarnings(changes, await readParameters(master.client)),
-    ...droppedHostPartWarnings(changes, await settingOn(master, hostSetupSetting)),
+    ...(Object.hasOwn(changes, hostSetupSetting)
+      ? droppedHostPartWarnings(changes, await settingOn(master, hostSetupSetting))
+      : []),
     ...(await makeChange({ master, answers, changes, timeoutMs })),
   ];
   const replicas = replicasOf(cluster.registry).map(({ name }) => name);
