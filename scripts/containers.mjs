@@ -16,7 +16,7 @@ import { finish } from './tests/summary.mjs';
 
 const releases = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'];
 const usage = `npm run containers [-- PATTERN] [options]   (root only)
-  PATTERN        run only the files of test/containers whose path contains it
+  PATTERN        run only the files of test/containers whose path contains it; separate several with commas
   --no-build     take dist/ and the compiled tests as they are
   --only-image   write the images to build/containers, and run nothing
   --bench LIST   run no test, and measure a kill of the master's container on Kubernetes for each of these

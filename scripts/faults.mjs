@@ -16,7 +16,7 @@ import { describeVersions } from './tests/runtime.mjs';
 import { failedTests, finish, knownFailures, total } from './tests/summary.mjs';
 
 const usage = `npm run faults [-- [PATTERN] [options]]   (root only)
-  PATTERN          run only the files of test/faults whose path contains it
+  PATTERN          run only the files of test/faults whose path contains it; separate several with commas
                    (default: run all, and write docs/internals/faults.md)
   --case TEXT      run only the cases whose name in docs/internals/faults.md contains TEXT
   --rerun          with PATTERN or --case: add the results to the page of the last full run here

@@ -18,7 +18,7 @@ import { minute, round } from './tests/rounds.mjs';
 import { finish } from './tests/summary.mjs';
 
 const usage = `npm run hosts [-- PATTERN]   (root only, except for the patterns applications and libraries)
-  PATTERN   run only the files of test/hosts whose path contains it
+  PATTERN   run only the files of test/hosts whose path contains it; separate several with commas
   --case TEXT   run only the first step of a cluster, and those whose name contains TEXT`;
 const { values, positionals } = readArguments({
   usage,

@@ -19,7 +19,7 @@ import {
   recordWholePass,
   wholePassFile,
 } from './tests/git.mjs';
-import { withEnvironment } from './tests/jobs.mjs';
+import { matchesPattern, withEnvironment } from './tests/jobs.mjs';
 import { addToLedger, beginLedger, readLedger } from './tests/ledger.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
 import { measurePace } from './tests/pace.mjs';
@@ -123,8 +123,7 @@ const runsOfPart = {
 
 const chosenOn = (mainMajor, newest = newestMajor) =>
   runsOfPart({ mainMajor, newest, onlyMain }).filter(
-    ({ name, title }) =>
-      pattern.split(',').some((one) => `test/${name}.test.ts`.includes(one)) && !resumed?.passed.has(title),
+    ({ name, title }) => matchesPattern(`test/${name}.test.ts`, pattern) && !resumed?.passed.has(title),
   );
 
 function describeLeftOut(mainMajor) {

@@ -3,6 +3,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';
 
+/** `pattern` is a part of a path, or several with commas between them. */
+export const matchesPattern = (path, pattern) => pattern.split(',').some((part) => path.includes(part));
+
 /**
  * One job for each test file below this folder of test/ whose path contains `pattern`. `name` is the path
  * below test/, without the ending.
@@ -10,7 +13,7 @@ import { root } from '../setup.mjs';
 export function jobsIn(folder, pattern = '') {
   return readdirSync(join(root, 'test', folder), { recursive: true })
     .map((path) => join(folder, path))
-    .filter((path) => path.endsWith('.test.ts') && join('test', path).includes(pattern))
+    .filter((path) => path.endsWith('.test.ts') && matchesPattern(join('test', path), pattern))
     .sort()
     .map((path) => {
       const name = path.replace(/\.test\.ts$/, '');
