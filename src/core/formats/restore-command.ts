@@ -38,4 +38,4 @@ export const isArchiveGuardedSql = `(starts_with(current_setting('restore_comman
 
 /** `pgkeeper set` is no way out, because it does not reach a standby that lacks WAL. */
 export const guardCausesCopy =
-  "the guard of restore_command keeps this node from the archive, which causes a full copy; pg_keeper.read_archive = on in this node's own configuration file lets it read the archive instead (docs/wal-archive.md)";
+  "pgkeeper has disabled restore_command on this node, which causes a full copy; pg_keeper.read_archive = on in this node's own configuration file lets it read the archive instead (docs/wal-archive.md)";

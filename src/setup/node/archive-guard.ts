@@ -34,7 +34,9 @@ export function guardArchive(server: NewServer): void {
     replaceValue(entry, withGuard(entry.value));
     printStderr(`note: ${guardAddedText}`);
   } catch (error) {
-    printStderr(`warning: restore_command could not be guarded, so see pgkeeper check: ${messageOf(error)}`);
+    printStderr(
+      `warning: restore_command could not be disabled on this node, so see pgkeeper check: ${messageOf(error)}`,
+    );
   }
 }
 

@@ -167,7 +167,7 @@ for (const hasGate of [true, false]) {
         `pg_keeper.clone_command=${clone}`,
       );
       assert.equal(code, 0, text);
-      assert.equal(/a guard was put before/.test(text), !hasGate);
+      assert.equal(/begins with a shell test that disables it/.test(text), !hasGate);
       const standby = cluster.nodes.find((node) => node !== master) ?? assert.fail();
       await cluster.switchOff(standby);
       rmSync(calls, { force: true });

@@ -14,7 +14,7 @@ import { pgkeeper } from '../../support/command-line.js';
 import { deposedMaster } from '../../support/deposed-master.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 
-const namesGuard = /guard of restore_command.*causes a full copy; pg_keeper.read_archive = on/;
+const namesDisabledCommand = /disabled restore_command.*causes a full copy; pg_keeper.read_archive = on/;
 
 describe('nodes whose WAL is gone', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -102,9 +102,9 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     );
     await away.server.start();
     away.worker.start();
-    await until('the log names the guard', () => namesGuard.test(away.worker.log()));
+    await until('the log names the guard', () => namesDisabledCommand.test(away.worker.log()));
     const { out } = await pgkeeper(['check', '-d', master.server.conninfo(keeperRole)]);
-    assert.match(out.replace(/\s+/g, ' '), namesGuard);
+    assert.match(out.replace(/\s+/g, ' '), namesDisabledCommand);
     appendFileSync(file, 'pg_keeper.read_archive = on\n');
     await away.server.query('select pg_reload_conf()');
     await three.cluster.untilSettled(master.name);
@@ -125,7 +125,7 @@ describe('nodes whose WAL is gone', { concurrency: false }, () => {
     await loseWal(master);
     await away.server.start();
     await comesBackAsCopy(away, master);
-    assert.match(JSON.stringify(away.worker.decisions()), namesGuard);
+    assert.match(JSON.stringify(away.worker.decisions()), namesDisabledCommand);
     await away.server.query('alter system reset restore_command');
     await away.server.query('select pg_reload_conf()');
   });

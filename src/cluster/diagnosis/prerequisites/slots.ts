@@ -179,7 +179,7 @@ function lostFindings(server: ServerFacts, others: readonly string[]): readonly 
       server.name,
       'slots',
       `the slot of ${node} is lost here (${whyInvalidated(slot.invalidation)})`,
-      `the worker recreates it; ${node} may need a fresh copy, which its worker makes. The guard of restore_command keeps a node from the archive, unless pg_keeper.read_archive is on. To allow longer outages, raise ${limit} with pgkeeper set`,
+      `the worker recreates it; ${node} may need a fresh copy, which its worker makes. A node does not read the WAL archive, unless pg_keeper.read_archive is on. To allow longer outages, raise ${limit} with pgkeeper set`,
     );
   });
 }
