@@ -170,7 +170,10 @@ installDependencies();
 const usesCurrent = ['ci', 'rest', 'all'].includes(part);
 const expected = chosenOn(usesCurrent ? currentMajor : ((await systemServer())?.major ?? fallbackMajor));
 if (values.list) {
-  for (const { title } of expected) console.log(title);
+  // A full pipe delays the write, and an exit before its end would cut the list short.
+  await new Promise((resolve) =>
+    process.stdout.write(expected.map(({ title }) => `${title}\n`).join(''), resolve),
+  );
   process.exit(0);
 }
 if (resumed !== null && expected.length === 0) {
