@@ -195,6 +195,8 @@ describe('the guard of a master', {
   step('if worker and guard are killed together, the next worker starts a new guard', async () => {
     const master = await three.master();
     await three.untilAllVote(master.name);
+    // A running worker would start another guard between the two kills.
+    master.worker.freeze();
     for (const pid of guardsOf(master)) process.kill(pid, 'SIGKILL');
     await master.worker.kill();
     assert.deepEqual(guardsOf(master), []);
