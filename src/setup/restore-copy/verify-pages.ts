@@ -3,13 +3,16 @@ import { join } from 'node:path';
 import { runProgram } from '../../process/run-command.js';
 import { UnusableBackup } from '../restore/recovery-failure.js';
 
+const maxBeginning = 10_000;
+
 /** Returns what was verified. The server must have been shut down cleanly. */
 export async function verifyPages(
   binDirectory: string,
   folder: string,
   signal: AbortSignal,
 ): Promise<string> {
-  let first = '';
+  // `output` has only the end, and an error line comes in several pieces.
+  let beginning = '';
   const { ok, output, exit } = await runProgram(
     join(binDirectory, 'pg_checksums'),
     ['--check', '-D', folder],
@@ -20,10 +23,11 @@ export async function verifyPages(
       readsAll: true,
       signal,
       onOutput: (text) => {
-        first ||= /error: (.*)/.exec(text)?.[1]?.replaceAll(`${folder}/`, '') ?? '';
+        if (beginning.length < maxBeginning) beginning += text;
       },
     },
   );
+  const first = /error: (.*)/.exec(beginning)?.[1]?.replaceAll(`${folder}/`, '') ?? '';
   const [, pages, bad] = /Blocks scanned: +(\d+)\s+Bad checksums: +(\d+)/.exec(output) ?? [];
   if (ok && bad === '0') return `the checksums of ${pages} pages are right`;
   if (first.startsWith('data checksums are not enabled'))
