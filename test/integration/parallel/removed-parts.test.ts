@@ -92,7 +92,7 @@ const ofCommands = (host: SetupHost): readonly Row[] => [
   host === n1
     ? file(host, 'pgkeeper.set.conf')
     : text(host, 'the include line', 'postgresql.conf', /^include_if_exists = 'pgkeeper\.set\.conf'.*\n/m),
-  text(host, 'the shared rules', 'pg_hba.conf', /^host all admin .*\n/m),
+  text(host, 'the shared rules', 'pg_hba.conf', /^host all admin,app .*\n/m),
 ];
 const overrides = (host: SetupHost, remove: () => unknown): Row => ({
   name: `postgresql.auto.conf of ${roleOf(host)}`,
