@@ -208,6 +208,7 @@ expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
 });
 // A file that lacks a program passes by skipping its tests.
 if (isWhole && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
+else if (isWhole) console.log(['--resume cannot continue this run:', ...programs.advice()].join('\n'));
 if (part === 'all') refuseSecondTries();
 const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
 await round('unit tests', units, {
