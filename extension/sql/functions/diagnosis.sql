@@ -30,7 +30,7 @@ as $$
                          'fix', 'start its worker; if that runs, see its log'),
       jsonb_build_object('severity', 'problem', 'topic', 'worker', 'message', why, 'fix', 'ask another node, or run pgkeeper check')))
     from facts, pgkeeper.cluster_state c,
-      concat(c.master, ' is master without its lease, and commits what its standbys confirm; ', coalesce(
+      concat(c.master, ' is master without its lease, and accepts only commits that its standbys confirm; ', coalesce(
         case when permit ->> 'isStarved' = 'true' then 'it stays while overloaded, because a successor would get the same load' end,
         'it is replaced in ' || ceil((permit ->> 'graceLeftMs')::numeric / 1000) || ' s unless it gets the lease back',
         'it stays master while they do, because no other node could take over')) lapse
