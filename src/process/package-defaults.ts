@@ -20,12 +20,8 @@ export function hasListedChecksum(listing: string, path: string, content: Uint8A
 
 /** Empty if this host lacks the program. */
 async function outputOf(program: string, args: readonly string[]): Promise<string> {
-  let output = '';
-  const onOutput = (text: string): void => {
-    output += text;
-  };
-  await runProgram(program, args, { timeoutMs: answerTimeoutMs, readsAll: true, onOutput });
-  return output;
+  const options = { timeoutMs: answerTimeoutMs, readsAll: true, maxCaptured: Infinity };
+  return (await runProgram(program, args, options)).captured;
 }
 
 export async function isPackageDefault(path: string, content: Uint8Array): Promise<boolean> {

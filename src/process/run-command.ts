@@ -18,6 +18,8 @@ export interface CommandResult {
   readonly ok: boolean;
   /** Last lines of stdout and stderr together. */
   readonly output: string;
+  /** The first `maxCaptured` characters of stdout and stderr together, unchanged. */
+  readonly captured: string;
   readonly timedOut: boolean;
   /** Null if a signal has ended the program, or if it could not be started. */
   readonly exitCode: number | null;
@@ -35,7 +37,9 @@ export interface CommandOptions {
   readonly cwd?: string;
   /** Written to stdin. Unlike arguments and variables, it shows in no process list. */
   readonly input?: string;
-  /** All of stdout and stderr, in pieces as they come. */
+  /** How much of the output `captured` gets. Default: nothing. */
+  readonly maxCaptured?: number;
+  /** All of stdout and stderr, in pieces as they come. A piece may end in the middle of a line. */
   readonly onOutput?: (text: string) => void;
   /** Waits for the end of the output. Only for programs that leave no process running. */
   readonly readsAll?: boolean;
@@ -166,7 +170,9 @@ export function runProgram(
     identity.uid === undefined ? { program, args, options } : withLateEnvironment(program, args, options);
   const call = switched(inner.program, inner.args, identity);
   return new Promise((resolve) => {
+    const { maxCaptured = 0 } = options;
     let output = '';
+    let captured = '';
     let timedOut = false;
     const child = started(call.program, call.args, {
       ...call.identity,
@@ -177,19 +183,19 @@ export function runProgram(
       detached: true,
     });
     if (child instanceof Error) {
-      resolve({ ok: false, output: '', timedOut: false, exitCode: null, exit: child.message });
+      resolve({ ok: false, output: '', captured, timedOut: false, exitCode: null, exit: child.message });
       return;
     }
     options.onSpawn?.(child);
     // A program that ends without reading says why in its result.
     child.stdin?.on('error', () => undefined).end(options.input);
-    const take = (chunk: Buffer) => {
-      const text = chunk.toString('utf8');
+    const take = (text: string) => {
       options.onOutput?.(text);
+      captured += text.slice(0, maxCaptured - captured.length);
       output = (output + text).slice(-keptOutput);
     };
-    child.stdout?.on('data', take);
-    child.stderr?.on('data', take);
+    child.stdout?.setEncoding('utf8').on('data', take);
+    child.stderr?.setEncoding('utf8').on('data', take);
     const timer =
       options.timeoutMs === null
         ? undefined
@@ -205,7 +211,7 @@ export function runProgram(
       options.signal?.removeEventListener('abort', abort);
       child.stdout?.destroy();
       child.stderr?.destroy();
-      resolve({ ok: exitCode === 0 && !timedOut, output: output.trim(), timedOut, exitCode, exit });
+      resolve({ ok: exitCode === 0 && !timedOut, output: output.trim(), captured, timedOut, exitCode, exit });
     };
     child.on('error', (error) => finish(null, error.message));
     // The default is 'exit', because a server started by the command keeps the pipes open forever.

@@ -48,12 +48,8 @@ interface Stanza extends Status {
 
 /** Null if a cluster may be created. `info` exits with 0 also if it cannot read the repository, so its output decides. */
 export async function repositoryObstacle(command: string, dataDirectory: string): Promise<string | null> {
-  let output = '';
-  const onOutput = (text: string): void => {
-    output += text;
-  };
-  const asOwnerOf = dirname(dataDirectory);
-  const { ok, timedOut, exit } = await runShell(command, { timeoutMs, asOwnerOf, readsAll: true, onOutput });
+  const options = { timeoutMs, asOwnerOf: dirname(dataDirectory), readsAll: true, maxCaptured: Infinity };
+  const { ok, timedOut, exit, captured: output } = await runShell(command, options);
   const unreadable = (why: string): string =>
     `the backup repository cannot be read, and may have a cluster (${oneLine(why).slice(0, 300)}). Make it readable. ${waysOn}`;
   if (!ok || !/^\[/m.test(output)) return unreadable(timedOut ? 'no answer' : output || exit);

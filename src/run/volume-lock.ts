@@ -48,7 +48,7 @@ async function flock(descriptor: number, waits: boolean): Promise<boolean> {
   });
   const timer = waits ? setTimeout(() => child.kill('SIGKILL'), takeOverMs) : undefined;
   let complaint = '';
-  child.stderr?.on('data', (text) => (complaint += text));
+  child.stderr?.setEncoding('utf8').on('data', (text: string) => (complaint += text));
   const [code] = await once(child, 'close').finally(() => clearTimeout(timer));
   if (code === 0) return true;
   if (child.killed || (code === 1 && complaint === '')) return false;

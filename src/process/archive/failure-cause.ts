@@ -16,7 +16,7 @@ import { pushMarker } from './timeline-marker.js';
 /** A page waits for the cause. With this value, pgBackRest gives up an unreachable storage after about 37 s. */
 const ioTimeoutSeconds = 2;
 const timeoutMs = 50_000;
-const maxOutput = 2 ** 16;
+const maxCaptured = 2 ** 16;
 
 export interface CauseRequest {
   readonly dataDirectory: string;
@@ -35,16 +35,12 @@ export async function findFailureCause(request: CauseRequest): Promise<ArchiveCa
   const environment = await postmasterEnvironment(dataDirectory);
   let error = '';
   const run = async (options: string, command: string, argument = ''): Promise<string> => {
-    let output = '';
-    const onOutput = (text: string): void => {
-      if (output.length < maxOutput) output += text;
-    };
     const line = `${call} ${options} ${command} ${argument}`;
-    const settings = { environment, signal, timeoutMs, onOutput };
+    const settings = { environment, signal, timeoutMs, maxCaptured };
     const result = await runArchiveCommand(dataDirectory, line, { name: '', path: '' }, settings);
     if (result.timedOut) error = `nothing for ${timeoutMs / 1000} s, so the repository hangs`;
-    else if (!result.ok) error = summaryOf(output) || result.exit;
-    return output;
+    else if (!result.ok) error = summaryOf(result.captured) || result.exit;
+    return result.captured;
   };
   await pushMarker({ run }, dataDirectory, timeline, ioTimeoutSeconds);
   if (error !== '') return { error };

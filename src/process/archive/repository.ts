@@ -111,23 +111,23 @@ export class Repository {
 
   /** Runs a command of pgBackRest as the owner of the data, and returns its output. */
   async run(options: string, command: string, argument = ''): Promise<string> {
-    let output = '';
-    const onOutput = (text: string): void => {
-      output += text;
-    };
     const result = await runArchiveCommand(
       this.#dataDirectory,
       `${this.#call} ${options} ${command} ${argument}`,
       { name: '', path: '' },
-      { ...this.#options, timeoutMs, readsAll: true, onOutput },
+      { ...this.#options, timeoutMs, readsAll: true, maxCaptured: Infinity },
     );
     if (!result.ok)
       throw new Error(
         maskedMessageOf(
-          describeFailure(`pgbackrest ${command}`, { ...result, output: summaryOf(output) }, timeoutMs),
+          describeFailure(
+            `pgbackrest ${command}`,
+            { ...result, output: summaryOf(result.captured) },
+            timeoutMs,
+          ),
         ),
       );
-    return output;
+    return result.captured;
   }
 }
 

@@ -63,24 +63,19 @@ async function fillFromSource(options: FillOptions, folder: string): Promise<str
 async function baseBackup(options: FillOptions, folder: string, access: ProgramAccess): Promise<void> {
   const { signal } = options;
   const program = join(options.binDirectory, 'pg_basebackup');
-  let messages = '';
   const result = await runProgram(program, argumentsOf(options, folder, access.conninfo), {
     timeoutMs: null,
     asOwnerOf: folder,
     environment: { ...access.environment, LC_ALL: 'C' },
     ...(signal === undefined ? {} : { signal }),
     readsAll: true,
-    onOutput: (text) => {
-      reportProgress(text, options.onProgress);
-      messages += text.replace(progressPattern, '').replace(/^\s+$/, '');
-    },
+    maxCaptured: Infinity,
+    onOutput: (text) => reportProgress(text, options.onProgress),
   });
   if (signal?.aborted === true) throw new Error('the copy was interrupted');
-  if (!result.ok) {
-    const shown = { ...result, output: withoutProgress(result.output) };
-    throw new Error(describeFailure('pg_basebackup', shown, null));
-  }
-  for (const text of parseWarnings(messages)) options.onWarning?.(text);
+  const output = withoutProgress(result.captured);
+  if (!result.ok) throw new Error(describeFailure('pg_basebackup', { ...result, output }, null));
+  for (const text of parseWarnings(output)) options.onWarning?.(text);
 }
 
 function argumentsOf(options: FillOptions, folder: string, source: string): readonly string[] {
@@ -114,7 +109,8 @@ function reportProgress(text: string, onProgress: FillOptions['onProgress']): vo
 
 function withoutProgress(output: string): string {
   return output
+    .replace(progressPattern, '')
     .split(/[\r\n]+/)
-    .filter((line) => line.trim() !== '' && line.match(progressPattern) === null)
+    .filter((line) => line.trim() !== '')
     .join('\n');
 }

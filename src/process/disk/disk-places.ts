@@ -64,12 +64,7 @@ export async function sampleOf(path: string, atMs: number): Promise<DiskSample |
 const timeoutMs = 20_000;
 
 async function outputOf(program: string, args: readonly string[]): Promise<string> {
-  let output = '';
-  const onOutput = (text: string): void => {
-    output += text;
-  };
-  await runProgram(program, args, { timeoutMs, readsAll: true, cwd: '/', onOutput });
-  return output;
+  return (await runProgram(program, args, { timeoutMs, readsAll: true, maxCaptured: Infinity })).captured;
 }
 
 /** A mount of another host may hang for good, and a thread that waits for it would keep the worker from exiting. */

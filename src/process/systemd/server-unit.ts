@@ -220,8 +220,9 @@ function startBySocket({ startSocket }: InstalledUnit): Promise<string> {
     let output = '';
     connect(startSocket)
       .unref()
-      .on('data', (chunk) => {
-        output += chunk.toString();
+      .setEncoding('utf8')
+      .on('data', (text: string) => {
+        output += text;
       })
       .on('error', (error) => resolve(messageOf(error)))
       .on('close', () => resolve(output));

@@ -35,23 +35,20 @@ export async function testLoad(
   const files = { 'postgresql.conf': '', 'pg_hba.conf': bytesOfText(`${blockTextOf(text)}${lastLine}\n`) };
   const validators = server.oauthValidators ? [`oauth_validator_libraries=${server.oauthValidators}`] : [];
   return withScratch(dataDirectory, files, async (folder) => {
-    let output = '';
     const args = ['-D', folder, ...[...options, ...validators].flatMap((one) => ['-c', one])];
     const result = await runProgram(postgres, args, {
       timeoutMs,
       asOwnerOf: dataDirectory,
       environment: { LC_ALL: 'C' },
       readsAll: true,
-      onOutput: (piece) => {
-        output += piece;
-      },
+      maxCaptured: Infinity,
     });
-    if (!output.includes(`"${lastLine}"`))
+    if (!result.captured.includes(`"${lastLine}"`))
       return [
         `the worker could not check the rules: ${maskRuleError(describeFailure('postgres', result, timeoutMs))}`,
       ];
     // The scratch server has no certificate, so its ssl is always off.
-    return errorsIn(output, join(folder, 'pg_hba.conf')).filter(
+    return errorsIn(result.captured, join(folder, 'pg_hba.conf')).filter(
       (error) => !error.includes(`"${lastLine}"`) && !(server.hasTls && error.includes('SSL is disabled')),
     );
   });

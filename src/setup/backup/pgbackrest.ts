@@ -156,7 +156,6 @@ export class PgBackRest {
   async #run(command: string, options: readonly string[], argument?: string, content = ''): Promise<string> {
     const { dataDirectory, serverConfig, owner } = this.#host;
     const nearest = nearestExisting(dataDirectory);
-    let output = '';
     const usual = [`--stanza=${stanza}`, '--log-level-console=warn'];
     const args = [...usual, ...options, command, ...(argument === undefined ? [] : [argument])];
     // The secrets come through a pipe, so they are in no process list and leave no file. Node.js's own is a socket.
@@ -169,13 +168,11 @@ export class PgBackRest {
       environment: environmentBeside(serverConfig),
       input: ['[global]', ...linesOf(this.#options ?? new Map()), ''].join('\n'),
       readsAll: true,
-      onOutput: (text) => {
-        output += text;
-      },
+      maxCaptured: Infinity,
     });
-    if (result.ok) return output;
+    if (result.ok) return result.captured;
     const how = result.timedOut ? `not finished in ${timeoutMs} ms` : result.exit;
-    const cause = summaryOf(output);
+    const cause = summaryOf(result.captured);
     throw new CommandFailure(exitCodes.failed, `pgbackrest ${command}: ${how}: ${cause}`, hintsFor(cause));
   }
 }

@@ -3,17 +3,13 @@ import { join } from 'node:path';
 import { runProgram } from '../../process/run-command.js';
 import { UnusableBackup } from '../restore/recovery-failure.js';
 
-const maxBeginning = 10_000;
-
 /** Returns what was verified. The server must have been shut down cleanly. */
 export async function verifyPages(
   binDirectory: string,
   folder: string,
   signal: AbortSignal,
 ): Promise<string> {
-  // `output` has only the end, and an error line comes in several pieces.
-  let beginning = '';
-  const { ok, output, exit } = await runProgram(
+  const { ok, output, captured, exit } = await runProgram(
     join(binDirectory, 'pg_checksums'),
     ['--check', '-D', folder],
     {
@@ -22,12 +18,11 @@ export async function verifyPages(
       environment: { LC_ALL: 'C' },
       readsAll: true,
       signal,
-      onOutput: (text) => {
-        if (beginning.length < maxBeginning) beginning += text;
-      },
+      // The first error is at the beginning, and the totals are at the end.
+      maxCaptured: 10_000,
     },
   );
-  const first = /error: (.*)/.exec(beginning)?.[1]?.replaceAll(`${folder}/`, '') ?? '';
+  const first = /error: (.*)/.exec(captured)?.[1]?.replaceAll(`${folder}/`, '') ?? '';
   const [, pages, bad] = /Blocks scanned: +(\d+)\s+Bad checksums: +(\d+)/.exec(output) ?? [];
   if (ok && bad === '0') return `the checksums of ${pages} pages are right`;
   if (first.startsWith('data checksums are not enabled'))

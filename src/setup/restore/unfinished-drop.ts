@@ -74,18 +74,10 @@ async function readRecords(
   fetch: RecoveryEnd['fetch'],
 ): Promise<readonly { readonly lsn: Lsn; readonly text: string }[]> {
   let output = '';
-  const onOutput = (text: string): void => {
-    output += text;
-  };
   await fetch(name, async (path) => {
     const args = ['-c', script, 'sh', sockets, path, name, join(binDirectory, 'pg_waldump')];
-    await runProgram('/bin/sh', args, {
-      timeoutMs: null,
-      asOwnerOf: folder,
-      readsAll: true,
-      signal,
-      onOutput,
-    });
+    const options = { timeoutMs: null, asOwnerOf: folder, readsAll: true, signal, maxCaptured: Infinity };
+    output += (await runProgram('/bin/sh', args, options)).captured;
   });
   return [...output.matchAll(/^([0-9A-F]+\/[0-9A-F]+) (.*)$/gm)].map(([, lsn = '', text = '']) => ({
     lsn: parseLsn(lsn),

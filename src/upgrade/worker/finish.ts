@@ -28,7 +28,7 @@ import { upgradeSession } from './outcome.js';
 
 const prepareTimeoutMs = 600_000;
 const retryMs = 60_000;
-const maxOutput = 2 ** 20;
+const maxCaptured = 2 ** 20;
 /** The workers apply a changed setting within this time. */
 const applyMs = 8000;
 
@@ -81,17 +81,9 @@ export class Finish {
     }
   }
 
-  /** Runs a program, and keeps its warnings if it succeeds. A failure has its own message. */
-  async #watch(
-    name: string,
-    run: (onOutput: (text: string) => void) => Promise<CommandResult>,
-  ): Promise<CommandResult> {
-    let output = '';
-    const result = await run((text) => {
-      if (output.length < maxOutput) output += text;
-    });
-    if (result.ok) for (const text of parseWarnings(output)) this.#warnings.add(`${name}: ${text}`);
-    return result;
+  /** Keeps the warnings of a program that has succeeded. A failure has its own message. */
+  #keepWarnings(name: string, { ok, captured }: CommandResult): void {
+    if (ok) for (const text of parseWarnings(captured)) this.#warnings.add(`${name}: ${text}`);
   }
 
   #fail(client: pg.Client, problem: string): Promise<void> {
@@ -103,9 +95,8 @@ export class Finish {
     const { dataDirectory, signal } = this.#options;
     const environment = { ...serverEnvironment(dataDirectory), PGKEEPER_DATA_DIRECTORY: dataDirectory };
     const options = { timeoutMs: prepareTimeoutMs, asOwnerOf: dataDirectory, environment, signal };
-    const result = await this.#watch('the command of --keep-archive', (onOutput) =>
-      runShell(command, { ...options, onOutput }),
-    );
+    const result = await runShell(command, { ...options, maxCaptured });
+    this.#keepWarnings('the command of --keep-archive', result);
     return result.ok
       ? null
       : `nothing is archived until the command of --keep-archive succeeds: ${describeFailure('it failed', result, prepareTimeoutMs)}`;
@@ -187,13 +178,9 @@ export class Finish {
       for (const { program, args, name } of runs) {
         const environment = { ...login, PGDATABASE: name, PGOPTIONS: analyzeOptions };
         const workspace = { dataDirectory, folder: '/', environment };
-        const result = await this.#watch(program, (onOutput) =>
-          runAt(workspace, join(upgrade.plan.newBin, program), ['-w', ...args], {
-            signal,
-            onOutput,
-            readsAll: true,
-          }),
-        );
+        const options = { signal, readsAll: true, maxCaptured };
+        const result = await runAt(workspace, join(upgrade.plan.newBin, program), ['-w', ...args], options);
+        this.#keepWarnings(program, result);
         failure = result.ok ? null : describeFailure(program, result, null);
         if (failure !== null) break;
       }

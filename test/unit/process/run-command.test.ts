@@ -1,11 +1,25 @@
-/** Programs that root runs as the owner of a data directory. */
+/** The output of programs, and programs that root runs as the owner of a data directory. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { chownSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { runProgram } from '../../../src/process/run-command.js';
+import { runProgram, runShell } from '../../../src/process/run-command.js';
+
+test('a character that arrives in two pieces stays whole', async () => {
+  const command = String.raw`printf 'caf\303'; sleep 0.1; printf '\251'`;
+  const { output, captured } = await runShell(command, { timeoutMs: null, readsAll: true, maxCaptured: 9 });
+  assert.deepEqual([output, captured], ['café', 'café']);
+});
+
+test('the beginning of a long output is captured unchanged, up to the limit', async () => {
+  const run = (limit = {}) => runShell('echo; seq 20000', { timeoutMs: null, readsAll: true, ...limit });
+  const all = `\n${Array.from({ length: 20_000 }, (_, i) => `${i + 1}\n`).join('')}`;
+  assert.equal((await run({ maxCaptured: Infinity })).captured, all);
+  assert.equal((await run({ maxCaptured: 70_000 })).captured, all.slice(0, 70_000));
+  assert.equal((await run()).captured, '');
+});
 
 const rows = (file: string) =>
   readFileSync(file, 'utf8')

@@ -124,8 +124,8 @@ export class TestService {
     };
     child.stdin?.on('error', () => undefined);
     for (const stream of [child.stdout, child.stderr])
-      stream?.on('data', (chunk) => {
-        output = (output + String(chunk)).slice(-8000);
+      stream?.setEncoding('utf8').on('data', (text: string) => {
+        output = (output + text).slice(-8000);
       });
     child.on('error', ({ message }) => {
       output = message;

@@ -82,7 +82,6 @@ export class CheckWatch {
     const { nodeName, sources, logger } = this.#options;
     this.#running = new AbortController();
     const { signal } = this.#running;
-    let output = '';
     const args = [process.argv[1] ?? '', 'check-for-worker', ...(isMaster ? ['--cluster'] : [])];
     const result = await runProgram(runtimePath(), args, {
       timeoutMs,
@@ -91,12 +90,10 @@ export class CheckWatch {
       cwd: process.cwd(),
       environment: sourcesEnvironment(sources),
       onSpawn: ({ pid }) => lowerPriority(pid),
-      onOutput: (text) => {
-        output += text;
-      },
+      maxCaptured: Infinity,
     });
     if (signal.aborted || result.timedOut) return null;
-    const line = /^\{"faults":.*$/m.exec(output)?.[0];
+    const line = /^\{"faults":.*$/m.exec(result.captured)?.[0];
     if (result.ok && line !== undefined) return withStanding(JSON.parse(line), this.#faults.reported);
     const text = `its worker could not run its checks: ${describeFailure('check', result, timeoutMs)}`;
     logger.debug(text);

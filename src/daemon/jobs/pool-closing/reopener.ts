@@ -46,8 +46,8 @@ export class Reopener {
       if (this.#isRunning) onFailure(oneLine(why).trim());
       this.#isRunning = false;
     };
-    this.#child.stderr?.on('data', (chunk: Buffer) => {
-      errors += chunk.toString();
+    this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      errors += text;
     });
     this.#child.on('error', (error) => fail(messageOf(error)));
     this.#child.on('close', () => fail(errors || 'psql has ended'));
