@@ -16,9 +16,12 @@ export const findingCodes: CodeTable = {
     'No standby is allowed to become master.',
     'Give a standby a priority above 0, or end its maintenance.',
   ],
-  'lag-limit': ['Every standby is further behind than `max_failover_lag` allows.', seeExplain],
+  'lag-limit': [
+    'Every standby is further behind than `max_failover_lag` allows, which blocks a failover.',
+    seeExplain,
+  ],
   'stale-data': [
-    'The only standby that could take over has not caught up since a rewind or copy.',
+    'The only standby that could take over has not caught up since pgkeeper began to rewind or recopy its data.',
     seeExplain,
   ],
   'lacks-commits': [
@@ -28,26 +31,35 @@ export const findingCodes: CodeTable = {
   'elections-fail': ['A standby keeps failing to get elected.', "Read the log of that standby's worker."],
   'slow-election': ['A failover would take longer than usual.', seeExplain],
   'startup-grace': [
-    'The standby that would take over has just started. Until `pg_keeper.startup_grace` has passed, that standby would wait for the master to boot instead of replacing it.',
-    null,
+    'The standbys have just started, so they give the master extra time to boot (`pg_keeper.startup_grace`) before they replace it.',
+    'Wait. If the master will not come back, run `pgkeeper failover NODE`.',
   ],
-  'apply-delay': ['A standby has `recovery_min_apply_delay` set, which can hold up a failover.', seeExplain],
+  'apply-delay': [
+    'A standby has `recovery_min_apply_delay` set, which can hold up a failover.',
+    'Set the delay to 0 on that standby.',
+  ],
   archive: ["A failover would have to wait for a standby's `restore_command`.", seeExplain],
   'recovery-conflict': ['A query on a standby blocks the replay of WAL.', 'End that query.'],
   'replay-paused': [
     'WAL replay is paused on a standby.',
     'Run `pgkeeper check` for the fix. If a limit such as `max_connections` is lower than on the master, resuming replay shuts the standby down.',
   ],
-  'vote-lock': ['Another application holds the advisory lock that pgkeeper uses for votes.', seeExplain],
-  'other-history': ["A node's WAL has diverged from the master's.", seeExplain],
+  'vote-lock': [
+    'Another application holds the advisory lock that pgkeeper uses to elect a master.',
+    'End the sessions that `pgkeeper explain` lists.',
+  ],
+  'other-history': [
+    "A node's WAL has diverged from the master's, and the node's worker is not running.",
+    'Start that worker, which rewinds the server.',
+  ],
   unreachable: ['A PostgreSQL server does not answer.', seeStatus],
   'unreachable-from-here': [
     'This host cannot reach a server that the other nodes can reach.',
-    "Also run `pgkeeper check` on that server's host.",
+    "Run `pgkeeper check` on that server's host.",
   ],
   full: [
     'A server has few or no free connections.',
-    'End the sessions that the finding lists, or raise `max_connections` with `pgkeeper set`.',
+    'End the sessions that the message lists, or raise `max_connections` with `pgkeeper set`.',
   ],
   'role-limit': [
     'A database role that pgkeeper or PgBouncer uses has reached, or nearly reached, its `CONNECTION LIMIT`.',
@@ -55,7 +67,7 @@ export const findingCodes: CodeTable = {
   ],
   'few-wal-senders': [
     'So many WAL senders are in use that a standby may be unable to connect.',
-    'Stop the replication clients that the finding lists, or raise `max_wal_senders`.',
+    'Stop the replication clients that the message lists, or raise `max_wal_senders`.',
   ],
   'few-slots': [
     'A server has too few free replication slots to add or rebuild a node.',
@@ -63,31 +75,37 @@ export const findingCodes: CodeTable = {
   ],
   'disk-low': [
     'A disk is low on space or inodes, or will be full within hours.',
-    '[Free up space](disk-full.md). The finding lists what uses the disk.',
+    '[Free up space](disk-full.md). The message lists what uses the disk.',
   ],
-  'no-session': ["A standby's worker is not connected to one of the other nodes or witnesses.", seeCheck],
+  'no-session': ["A standby's worker is not connected to one of the other servers.", seeCheck],
   'no-worker': [
     'The pgkeeper worker is not running on a node.',
     'Start the worker on that host, and read its log.',
   ],
   'no-vote': [
-    'A new node or witness does not take part in elections yet.',
-    'Wait until the node streams, or the witness answers.',
+    'A newly added server does not vote in elections yet.',
+    'Wait until the server streams from the master. A [witness](witness.md) only has to answer.',
   ],
   'without-lease': [
     "The master's worker is down or cannot reach a majority of the servers, but the master [still runs](losing-a-worker.md).",
     "Start the master's worker, or repair its network.",
   ],
-  lease: ['The master has too few votes to stay master.', "Read the log of the master's worker."],
+  lease: [
+    'The master lacks the votes of a majority of the servers, which it needs to stay master.',
+    "Read the log of the master's worker.",
+  ],
   quorum: [
-    'The number of voting servers is too low, or is even. This code also appears if the nodes have different values of `pg_keeper.quorum`.',
+    'The cluster has too few voting servers or an even number of them, or its nodes have different values of `pg_keeper.quorum`.',
     seeCheck,
   ],
   'two-strict-nodes': [
     'With two nodes and `quorum = strict`, writes stop when either node fails.',
-    'Add a witness.',
+    'Add a third node or a [witness](witness.md).',
   ],
-  'foreign-witness': ["An unexpected server answers at a witness's address.", seeStatus],
+  'foreign-witness': [
+    'An unexpected server answers at the address of a witness (a server that only votes).',
+    '[Replace the witness](witness.md#replace-a-witness).',
+  ],
   'second-writable': [
     'A node other than the master accepts writes.',
     'Keep clients away from that node, and start its worker.',
@@ -111,7 +129,10 @@ export const findingCodes: CodeTable = {
     'A server replicates under the name of a node that is down.',
     'If that server is a copy of the node, stop it.',
   ],
-  'last-contact': ['A standby has lost contact with the master.', seeExplain],
+  'last-contact': [
+    'A standby has lost contact with the master.',
+    'Run `pgkeeper explain` to see why no standby has taken over.',
+  ],
   'far-behind': [
     'A standby or read replica lags by 128 MB or more.',
     'Check its network and disk, and look for long queries on it.',
@@ -133,7 +154,10 @@ export const findingCodes: CodeTable = {
     '`sync_mode = strict` has no effect, because synchronous replication is off.',
     seeStatus,
   ],
-  'idle-zone-mode': ['`zone_mode = strict` is set, but has no effect.', seeStatus],
+  'idle-zone-mode': [
+    '`zone_mode = strict` should make commits wait for a standby in another [zone](zones.md). It has no effect, because no node has a zone or synchronous replication is off.',
+    seeStatus,
+  ],
   replica: ['A read replica is down, or receives no WAL.', seeStatus],
   overloaded: [
     'The master is [overloaded](failures.md#the-master-is-overloaded).',
@@ -141,14 +165,20 @@ export const findingCodes: CodeTable = {
   ],
   disk: ['A disk is full, or has stopped accepting writes.', 'See [A disk is full or hangs](disk-full.md).'],
   'gate-closed': [
-    "pgkeeper's server module (the commit gate) rejects commits on the master.",
-    "Read the log of the master's worker.",
+    "pgkeeper's server module (the [commit gate](gate.md)) rejects commits on the master, because another node could be master by now.",
+    "Start the master's worker. If it already runs, read its log.",
   ],
-  'gate-unarmed': ["pgkeeper's server module (the commit gate) does not protect the master yet.", seeStatus],
-  'gate-off': ["pgkeeper's server module (the commit gate) is turned off on a node.", seeStatus],
+  'gate-unarmed': [
+    "pgkeeper's [module that stops a former master from committing](gate.md) is not active on a node yet.",
+    "Start that node's worker. If it already runs, its log says why.",
+  ],
+  'gate-off': [
+    "pgkeeper's [module that stops a former master from committing](gate.md) is turned off on a node.",
+    'Run `pgkeeper set pg_keeper.gate=on`.',
+  ],
   'gate-outdated': [
     "A server still runs an older version of pgkeeper's server module.",
-    'Run `pgkeeper restart`.',
+    'Install the current `pg_keeper.so` there, and run `pgkeeper restart NODE`.',
   ],
   'unknown-version': [
     "This pgkeeper release does not know a server's PostgreSQL version.",
@@ -158,15 +188,18 @@ export const findingCodes: CodeTable = {
     'PostgreSQL was updated on disk, but the server still runs the old program.',
     'Run `pgkeeper restart --pending`.',
   ],
-  outside: ['A PostgreSQL server runs outside its systemd unit.', seeStatus],
+  outside: [
+    'A PostgreSQL server runs outside its systemd unit, so `systemctl` cannot restart it.',
+    seeStatus,
+  ],
   stopped: ["An administrator or a package upgrade stopped PostgreSQL's systemd unit.", 'Start that unit.'],
   'lost-settings': [
     "Lines that `pgkeeper init` or `pgkeeper join` wrote are missing from a server's configuration.",
     '[Put back the lines](missing-files.md) that `pgkeeper check` shows.',
   ],
   'not-applied': [
-    'In a container, `pgkeeper run` could not apply one of your settings or files.',
-    "Read that container's log.",
+    '`pgkeeper run`, which runs a node in a container, could not apply an option or a file, such as its settings, password or certificate file.',
+    'Run `pgkeeper status` to see which, and why.',
   ],
   'not-ready': ['A standby has a fault that could make a failover fail.', seeCheck],
   'login-in-doubt': ["A worker's test login fails, perhaps only because of high load.", seeStatus],
@@ -197,20 +230,26 @@ export const findingCodes: CodeTable = {
     'A requested switchover or failover has not finished yet.',
     'Run `pgkeeper events` to see its progress.',
   ],
-  'password-change-open': ["A change of the workers' password is not finished.", seeStatus],
+  'password-change-open': [
+    "A [change of pgkeeper's database password](change-password.md) is not finished.",
+    seeStatus,
+  ],
   'archive-failing': [
     '`archive_command` fails, so WAL piles up and a restore would miss the newest commits.',
-    'Look for the error in the finding or the PostgreSQL log. Repair the archive, or correct the command.',
+    'Look for the error in the message or the PostgreSQL log. Repair the archive, or correct the command.',
   ],
   'archive-foreign-timeline': [
     'Another server has written a later timeline into the WAL archive, so archiving could stop after a failover.',
     'Stop that server, and [move its files out of the archive](wal-archive.md#another-servers-timeline-in-the-archive).',
   ],
   'archive-stalled': ['`archive_command` hangs, or its program is missing.', 'Read the PostgreSQL log.'],
-  'archive-suspended': ['`archive_mode` is on but `archive_command` is empty, so WAL piles up.', seeStatus],
+  'archive-suspended': [
+    '`archive_mode` is on but `archive_command` is empty, so WAL piles up.',
+    'After a major upgrade, run `pgkeeper upgrade` again. Otherwise set `archive_command`.',
+  ],
   'old-transaction-ids': [
     'Transaction ID wraparound is approaching, at which point PostgreSQL stops accepting writes.',
-    'End whatever blocks vacuum, and run `VACUUM` in the database shown in the finding.',
+    'End whatever blocks vacuum, and run `VACUUM` in the database shown in the message.',
   ],
   'vacuum-blocked': [
     'A replication slot or an old transaction prevents vacuum from removing dead rows on the master.',
@@ -234,6 +273,6 @@ export const findingCodes: CodeTable = {
   ],
   unverified: [
     'pgkeeper could not read some information from a server.',
-    'Correct the error shown in the finding.',
+    'Correct the error shown in the message.',
   ],
 };

@@ -75,12 +75,12 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'handover',
-    "The switchover that pgkeeper makes automatically when you stop the master's [systemd unit](systemd.md) or container. Log codes such as `handover-stopped` appear in every switchover, not only in these.",
+    "The switchover that pgkeeper makes automatically when you stop the master's [systemd unit](systemd.md) or container. Log codes such as `handover-stopped` appear in all other switchovers too.",
   ),
   term('high availability', "Writes resume without an operator's help after a node fails.", ['HA']),
   term(
     'lease',
-    "The master's right to be master, for a limited time. The master keeps its lease by renewing the votes of a majority every few seconds.",
+    "The master's right to be master, for a limited time. The master must renew its lease with a majority of the servers every few seconds.",
   ),
   term('majority', 'More than half of the nodes and witnesses, such as two out of three.', ['quorum']),
   term(
@@ -93,7 +93,7 @@ export const glossary: readonly Term[] = [
   ]),
   term(
     'permit',
-    'A permit lets the master [keep committing for a limited time](losing-a-worker.md) when it cannot renew its votes, for example while its worker restarts. Standbys must still confirm each commit. The setting `worker_grace` sets the time limit.',
+    'A permit lets the master [keep committing for a limited time](losing-a-worker.md) when it cannot renew its lease (its right to be master), for example while its worker restarts. Standbys must still confirm each commit. The setting `worker_grace` sets the time limit.',
   ),
   term(
     'PITR',

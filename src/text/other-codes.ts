@@ -13,11 +13,11 @@ export const guardCodes = {
     'Find out whether the worker was stopped, hung, or could not reach a majority of the servers. [`worker_grace`](losing-a-worker.md) gives the worker more time.',
   ],
   'guard-ended-server': [
-    'The guard has killed PostgreSQL, which can now restart only as a standby.',
+    "pgkeeper's guard process has killed PostgreSQL, which can now restart only as a standby.",
     'Make sure that the worker runs. The worker then restarts PostgreSQL.',
   ],
   'guard-spares-server': [
-    "The master's worker did not renew its right to be master. The guard [lets PostgreSQL keep running](losing-a-worker.md) for a limited time.",
+    "The master's worker did not renew its right to be master. pgkeeper's guard process [lets PostgreSQL keep running](losing-a-worker.md) for a limited time.",
     "Start the master's worker, or repair its network.",
   ],
   'guard-fenced-server': [
@@ -25,7 +25,7 @@ export const guardCodes = {
     'Make sure that the worker runs. The worker then restarts PostgreSQL.',
   ],
   'guard-failed': [
-    'The guard cannot open the data directory, or could not kill all PostgreSQL processes.',
+    "pgkeeper's guard process cannot open the data directory, or could not kill all PostgreSQL processes.",
     "Check the directory's permissions, or look for processes that wait for a disk (state D).",
   ],
 } satisfies CodeTable;
@@ -33,12 +33,12 @@ export const guardCodes = {
 export const registryCodes = {
   'node-added': ['A node was added to the cluster.', null],
   'node-removed': ['A node was removed from the cluster.', null],
-  'witness-added': ['A witness was added to the cluster.', null],
-  'witness-removed': ['A witness was removed from the cluster.', null],
+  'witness-added': ['A [witness](witness.md) was added to the cluster.', null],
+  'witness-removed': ['A [witness](witness.md) was removed from the cluster.', null],
   'replica-added': ['A read replica was added to the cluster.', null],
   'replica-removed': ['A read replica was removed from the cluster.', null],
   'upstream-set': ['A read replica was set to stream from another server.', null],
-  'made-node': ['A read replica was turned into a node.', null],
+  'made-node': ['A read replica was turned into a node, which votes and can become master.', null],
   'made-replica': ['A node was turned into a read replica.', null],
   paused: ['An operator paused automatic failover.', 'Run `pgkeeper resume` when the work is done.'],
   'maintenance-begun': [
@@ -48,7 +48,7 @@ export const registryCodes = {
   'maintenance-ended': ['A node was taken out of maintenance.', null],
   'priority-set': ['The failover priority of a node was changed.', null],
   'rebuild-requested': ["An operator requested a fresh copy of a standby's data.", null],
-  'zone-set': ['The zone of a server was changed.', null],
+  'zone-set': ['The [zone](zones.md) of a server was changed.', null],
   'replication-host-set': ['The address at which standbys replicate from a node was changed.', null],
 } satisfies CodeTable;
 

@@ -26,11 +26,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'server-stopped': [
     'PostgreSQL on the master was shut down cleanly.',
-    'To avoid a failover, start the server again within the failover timeout.',
+    'To avoid a failover, start the server again within the [failover timeout](failover-timeout.md).',
   ],
   'smart-shutdown': [
-    'PostgreSQL is in a smart shutdown: it waits for clients to disconnect, and refuses new sessions.',
-    'Finish the shutdown with `pg_ctl stop -m fast`. If the server is a standby, it then stays down until you start it. See [A smart shutdown](failures.md#a-smart-shutdown).',
+    'PostgreSQL is in a [smart shutdown](failures.md#a-smart-shutdown): it waits for clients to disconnect, and refuses new sessions.',
+    'Finish the shutdown with `pg_ctl stop -m fast`. If the server is a standby, it then stays down until you start it.',
   ],
   'shutdown-escalated': [
     'A shutdown of PostgreSQL took too long, so the worker switched to a faster shutdown mode.',
@@ -41,7 +41,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'The worker restarts the server. Read the PostgreSQL log to find the cause.',
   ],
   'server-found-fenced': [
-    'The worker found that PostgreSQL is down, and may restart only as a standby.',
+    'PostgreSQL is down, and pgkeeper allows it to restart only as a standby.',
     "The worker starts the server. To find the cause, look for `guard-ends-server` or `guard-fenced-server` in the worker's log. If neither is there, read the PostgreSQL log.",
   ],
   'server-frozen': [
@@ -49,12 +49,12 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Check whether a disk hangs, or whether the host has run out of memory.',
   ],
   'server-overloaded': [
-    'The master is overloaded. The master still answers, so there is no failover.',
-    'Reduce the load, or look for a lock that blocks new logins. See [The master is overloaded](failures.md#the-master-is-overloaded).',
+    'The master is [overloaded](failures.md#the-master-is-overloaded) but still answers, so there is no failover.',
+    'Reduce the load, or look for a lock that blocks new logins.',
   ],
   'overload-ended': ['The master is no longer overloaded.', null],
   'renewal-late': [
-    'The master was late in renewing its lease. A longer delay could cause a failover.',
+    'The master was late in renewing its lease (its right to be master). A longer delay could cause a failover.',
     'Find out what stalled the hosts or the network, or [raise the failover timeout](settings.md#change-the-failover-timeout).',
   ],
   'server-unusable': [
@@ -66,8 +66,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Repair the fault on every node, starting with the master.',
   ],
   'disk-stalled': [
-    'A disk has stopped accepting writes.',
-    'Look for a frozen file system or a storage device that hangs. See [A disk is full or hangs](disk-full.md).',
+    'A disk has [stopped accepting writes](disk-full.md).',
+    'Look for a frozen file system or a storage device that hangs.',
   ],
   'disk-full': [
     'A disk that PostgreSQL uses is full.',
@@ -91,8 +91,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'server-started': ['The worker restarted PostgreSQL as a standby.', null],
   'server-start-failed': [
-    'The worker could not start PostgreSQL, and will try again.',
-    'Correct the error shown in the message or the PostgreSQL log. See [A node is down](node-down.md).',
+    'The worker [could not start PostgreSQL](node-down.md), and will try again.',
+    'Correct the error shown in the message or the PostgreSQL log.',
   ],
   'limits-raised': [
     'The worker raised limits such as `max_connections` in `postgresql.auto.conf`, because a standby cannot start with lower limits than its master.',
@@ -121,8 +121,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'master-back': ['The master answers again.', null],
   'master-without-lease': [
-    "The master's worker is down or cannot reach a majority of the servers. For now, the master still accepts commits that its standbys confirm.",
-    "Start the master's worker, or repair its network. See [What happens when the worker dies](losing-a-worker.md).",
+    "The master's worker is down or cannot reach a majority of the servers. For now, the master [still accepts commits](losing-a-worker.md) that its standbys confirm.",
+    "Start the master's worker, or repair its network.",
   ],
   'master-lease-back': ['The master has the votes of a majority again.', null],
   'election-started': ['No node can reach the master, so this standby starts an election.', null],
@@ -133,8 +133,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'A standby with priority 0 always gives up. If no other standby becomes master, see [There is no master](no-master.md).',
   ],
   'no-majority': [
-    'Too few nodes and witnesses are reachable to elect a master.',
-    'Start the missing servers, or repair the network. See [no majority](no-master.md#most-servers-are-unreachable).',
+    '[Too few voting servers are reachable](no-master.md#most-servers-are-unreachable) to elect a master.',
+    'Start the missing servers, or repair the network.',
   ],
   'votes-held': ['This node has won the votes of a majority.', null],
   'votes-refused': [
@@ -147,11 +147,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'operator-failover': [
     'An operator promoted a standby with `pgkeeper failover`.',
-    'Never start the lost servers with their old data unless they can reach the new master. Cut off from the new master, the lost servers could [elect a second master](force-failover.md).',
+    'If servers were unreachable during the failover, never start them with their old data unless they can reach the new master. Cut off from the new master, they could [elect a second master](force-failover.md).',
   ],
   'peer-ahead': ['This standby wants to become master, but another standby has more WAL.', null],
   'nodes-frozen': [
-    'This standby is about to become master. In preparation, the other standbys now replicate from it.',
+    'The other standbys now replicate from this standby, which is about to become master.',
     null,
   ],
   'election-blocked': [
@@ -163,7 +163,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Get the old master running again.',
   ],
   'election-stale': [
-    'This standby is not promoted, because it [has not caught up](rebuild.md#if-the-master-is-lost-during-a-copy) since a rewind or copy.',
+    'This standby is not promoted, because it [has not caught up](rebuild.md#if-the-master-is-lost-during-a-copy) since pgkeeper began to rewind or recopy its data.',
     'Get the old master running again.',
   ],
   'election-lagging': [
@@ -175,7 +175,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     null,
   ],
   'election-rivals': [
-    'Another standby became unreachable while trying to become master, and may have succeeded. This standby delays its own promotion to avoid two masters. This happens only without synchronous replication.',
+    'Another standby became unreachable while trying to become master, and may have succeeded. This standby delays its own promotion to avoid two masters.',
     null,
   ],
   'fencing-command-failed': [
@@ -205,11 +205,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'lease-kept': ['This node won the votes of a majority again, and stays master.', null],
   'lease-lapsed': [
-    'The master could not renew the votes of a majority in time, so its right to be master expired.',
-    "Check the other nodes and the network, and whether the master's worker hung. The setting [`worker_grace`](losing-a-worker.md) can keep the master running through short interruptions.",
+    'The master could not renew its lease (its right to be master) with a majority of the servers in time.',
+    "Check whether other servers were down or unreachable, or the master's worker hung. The setting [`worker_grace`](losing-a-worker.md) can keep the master running through short interruptions.",
   ],
   'claim-failed': [
-    'This server was running as a master, but failed to get elected. The worker stops the server to prevent two masters.',
+    'This server was running as master, but failed to get re-elected. The worker stops the server to prevent two masters.',
     'If no other node has become master, check the network.',
   ],
   'master-behind': [
@@ -218,7 +218,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'master-behind-seen': [
     'This standby does not stream, because the master has less WAL than the standby.',
-    "The master's data is outdated, so stop PostgreSQL on the master. If you start the master's worker, the worker does that for you.",
+    "The master's data is outdated, so stop PostgreSQL on the master. Or start the master's worker, which then stops PostgreSQL.",
   ],
   'wal-differs': [
     'A standby has replayed WAL that the master lacks, so it cannot follow the master.',
@@ -231,13 +231,13 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   outvoted: ['An election took place without this master, so another node may be master now.', null],
   'rejoin-waits': [
-    'This node must stop PostgreSQL to [rejoin as a standby](rebuild.md). The node waits, because the other running servers would not form a majority.',
-    'Start the other servers. The node waits for a limited time, and then rejoins anyway.',
+    'This node delays its [rejoin as a standby](rebuild.md), because stopping PostgreSQL would leave too few running servers for a majority.',
+    'Start the servers that are down. After a limited time, the node rejoins anyway.',
   ],
   'rejoin-started': ['The worker has started to bring this server back as a standby.', null],
   'not-streaming': [
-    'A standby is not receiving WAL from the master.',
-    'Run `pgkeeper status`, and correct the error that it shows. See [A node is down](node-down.md).',
+    'A standby is [not receiving WAL](node-down.md) from the master.',
+    'Run `pgkeeper status`, and correct the error that it shows.',
   ],
   rejoined: ['This server is a standby again.', null],
   'wal-set-aside': [
@@ -294,7 +294,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     "On that standby, run `SELECT pg_drop_replication_slot('NAME')` for each slot.",
   ],
   'rejoin-refused': [
-    'The worker does not rewind or copy this server, because pgkeeper does not know its [PostgreSQL version](limits.md#an-unknown-major-version).',
+    "The worker refuses to rewind or recopy this server's data, because pgkeeper does not know this [PostgreSQL version](limits.md#an-unknown-major-version).",
     'Upgrade pgkeeper, and restart the worker.',
   ],
   'rejoin-failed': [
@@ -335,10 +335,10 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Configure synchronous replication, or run `pgkeeper set pg_keeper.sync_mode=auto`.',
   ],
   'one-zone': [
-    "Commits do not wait for a standby in another [zone](zones.md), so losing the master's zone can lose commits.",
+    "Commits do not wait for a standby in another [zone](zones.md) (such as a data centre), so losing the master's zone can lose commits.",
     seeCheck,
   ],
-  'two-zones': ['Every commit is stored in two zones.', null],
+  'two-zones': ['Every commit is stored in two [zones](zones.md).', null],
   'zone-wait': [
     'Commits hang, because [`zone_mode = strict`](zones.md#strict-mode) needs a standby in another zone and none is available.',
     'Bring such a standby back. To accept commits in one zone only, run `pgkeeper set pg_keeper.zone_mode=auto`.',
@@ -352,7 +352,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     "Another server replicates with a node's name as its `application_name`, so that node cannot be a synchronous standby.",
     'Stop the other server, or give it [its own name](failures.md#a-standbys-host-is-cloned).',
   ],
-  'name-restored': ["The other server has stopped replicating under this node's name.", null],
+  'name-restored': ["The second server that replicated under a node's name has stopped doing so.", null],
   'slot-freed': [
     "An unknown server was using a node's replication slot, so the worker disconnected it.",
     'Stop that server, or clear its `primary_slot_name`.',
@@ -361,15 +361,15 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Replication was stuck although both servers answer, so the worker made the standby reconnect.',
     'If this repeats, look for a firewall that [drops connections](failures.md#a-standby-fails).',
   ],
-  'voter-added': ['A node or witness now takes part in elections.', null],
-  'voter-removed': ['A node or witness no longer takes part in elections.', null],
+  'voter-added': ['A server now votes in elections of the master.', null],
+  'voter-removed': ['A server no longer votes in elections of the master.', null],
   'node-following': ['A standby has started to follow this master.', null],
   'node-lost': [
-    'A node or witness does not answer.',
-    'Check that its server is running, and check the network.',
+    'A server of the cluster does not answer.',
+    'Check that PostgreSQL runs there, and check the network.',
   ],
   'cannot-connect': [
-    'The worker cannot connect to another node or witness.',
+    'The worker cannot connect to another server of the cluster.',
     'Correct the password, certificate, `pg_hba.conf` or address, as the error says. `pgkeeper check` tests every connection.',
   ],
   'login-fails': [
@@ -384,21 +384,21 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'login-works': ["The worker's test login succeeds again.", null],
   'expires-soon': [
     'A certificate or password that the cluster uses expires soon.',
-    'Renew the certificate or password before new connections start to fail. [Rotate certificates](rotate-certificates.md) has the steps for PostgreSQL and for the pool.',
+    'Renew the certificate or password before new connections start to fail. [Rotate certificates](rotate-certificates.md) has the steps for PostgreSQL and PgBouncer.',
   ],
   'expiry-ended': ['A certificate or password is no longer about to expire.', null],
   'address-changed': [
     'A new address from [`pgkeeper set-address`](change-address.md) has been registered.',
     null,
   ],
-  'node-back': ['A node or witness answers again.', null],
+  'node-back': ['A server of the cluster answers again.', null],
   'leftover-held': [
     'A former master still accepted writes, so pgkeeper blocked its commits and ended its sessions.',
     "Start the worker on the former master's host.",
   ],
   'next-master': ['The message says which standby would take over if the master failed.', null],
   'two-nodes': [
-    'The cluster has two nodes and no witness, so a network split can result in two masters and lost data.',
+    'The cluster has two nodes and no witness (a server that only votes), so a network split can result in two masters and lost data.',
     'Add a third node or a [witness](witness.md). If one of the two nodes is lost, first [remove the lost node](remove-node.md).',
   ],
   'foreign-server': [
@@ -406,7 +406,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     "Correct the node's address. If you renamed the server, restore its old `pg_keeper.node_name` and reload.",
   ],
   'witness-changed': [
-    "An unexpected server answers at a witness's address, so the witness's vote does not count.",
+    'An unexpected server answers at the address of a witness (a server that only votes), so that vote does not count.',
     '[Replace the witness](witness.md#replace-a-witness).',
   ],
   'master-left': [
@@ -414,7 +414,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'Start the worker again, or see [how to take a host down](host-maintenance.md).',
   ],
   'commits-left-behind': [
-    'A removed node has commits that the current master lacks. The count in the message includes writes to the tables of pgkeeper itself.',
+    "A removed node has commits that the current master lacks. The number of commits in the message includes pgkeeper's own.",
     '[Save the data that you need](force-failover.md#bring-the-lost-hosts-back) from the removed node before it joins again.',
   ],
   'replica-took-over': [
@@ -423,11 +423,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'removed-master-runs': [
     'A node that you removed because it was lost is running as a master again, so two masters may accept writes.',
-    '[Choose one site](second-site.md#when-both-sites-run), and stop the other.',
+    '[Choose which master to keep](second-site.md#when-both-sites-run), and stop the other.',
   ],
   'site-replaced': [
     'Your second site (the disaster recovery site) took over while this node was down. This node therefore accepts no writes.',
-    'Keep your clients at the second site. See [When the first site comes back](second-site.md#when-the-first-site-comes-back).',
+    '[Keep your clients at the second site](second-site.md#when-the-first-site-comes-back).',
   ],
   removed: [
     "The worker cannot find its node in pgkeeper's tables, so it does not manage the server.",
@@ -453,7 +453,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'handed-over': ['The chosen standby has received all WAL from the old master.', null],
   'handover-broken-off': [
     'A switchover was aborted, and the old master restarts as master.',
-    'The event `switchover-failed` has the details.',
+    'Look for `switchover-failed` in `pgkeeper events`.',
   ],
   'handover-not-resumed': [
     'The old master could not be restarted after an aborted switchover, so an election follows.',
@@ -477,11 +477,11 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'cluster-resumed': ['The pause has ended, and automatic failover is on again.', null],
   'pause-overruled': [
     'The master failed while automatic failover was paused, and an operator allowed this standby to take over.',
-    'Afterwards, check in `pgkeeper status` whether the cluster is still paused.',
+    'After the failover, check in `pgkeeper status` whether the cluster is still paused.',
   ],
   'lease-lapsed-paused': [
     'The master lost contact with a majority of the servers while automatic failover was [paused](pause.md). The node stays master, because a paused cluster promotes no standby.',
-    'Check the other nodes and witnesses.',
+    'Start the servers that are down, or repair the network.',
   ],
   'server-left-alone': [
     'PostgreSQL is down, and the worker does not start it, because the node is in maintenance or the cluster is paused.',

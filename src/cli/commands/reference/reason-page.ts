@@ -31,8 +31,7 @@ Every warning, error and event that pgkeeper reports has a reason code, such as 
 
     pgkeeper help no-majority
 
-The worker is the pgkeeper process beside each PostgreSQL server. The master's lease is its right to be master, which a majority of the nodes
-must keep renewing. The [glossary](glossary.md) explains the other terms.
+The worker is the pgkeeper process beside each PostgreSQL server. The [glossary](glossary.md) explains the other terms.
 
 ## Warnings in the log
 
