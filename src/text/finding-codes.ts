@@ -165,7 +165,7 @@ export const findingCodes: CodeTable = {
   ],
   disk: ['A disk is full, or has stopped accepting writes.', 'See [A disk is full or hangs](disk-full.md).'],
   'gate-closed': [
-    "pgkeeper's server module (the [commit gate](gate.md)) rejects commits on the master, because another node could be master by now.",
+    "pgkeeper's server module (the [commit gate](gate.md)) rejects commits on the master, because it has no proof that this server is still the master.",
     "Start the master's worker. If it already runs, read its log.",
   ],
   'gate-unarmed': [

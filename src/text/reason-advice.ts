@@ -209,7 +209,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     "Check whether other servers were down or unreachable, or the master's worker hung. The setting [`worker_grace`](losing-a-worker.md) can keep the master running through short interruptions.",
   ],
   'claim-failed': [
-    'This server was running as master, but failed to get re-elected. The worker stops the server to prevent two masters.',
+    'This server was running as a master, but could not get the votes to stay master. The worker stops the server to prevent two masters.',
     'If no other node has become master, check the network.',
   ],
   'master-behind': [
@@ -332,7 +332,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'commits-resumed': ['Commits no longer wait for a missing standby.', null],
   'strict-without-sync': [
     '`sync_mode = strict` has no effect, because synchronous replication is off.',
-    'Configure synchronous replication, or run `pgkeeper set pg_keeper.sync_mode=auto`.',
+    'Turn synchronous replication on with `pgkeeper set pg_keeper.auto_sync=on`.',
   ],
   'one-zone': [
     "Commits do not wait for a standby in another [zone](zones.md) (such as a data centre), so losing the master's zone can lose commits.",
