@@ -199,7 +199,7 @@ export const findingCodes: CodeTable = {
   ],
   'not-applied': [
     '`pgkeeper run`, which runs a node in a container, could not apply an option or a file, such as its settings, password or certificate file.',
-    'Run `pgkeeper status` to see which, and why.',
+    'Run `pgkeeper status` to see what failed.',
   ],
   'not-ready': ['A standby has a fault that could make a failover fail.', seeCheck],
   'login-in-doubt': ["A worker's test login fails, perhaps only because of high load.", seeStatus],

@@ -17,7 +17,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'replica-promoted': [
     'A read replica was promoted. Writes to that replica do not reach the cluster.',
-    "If you promoted the replica with `pgkeeper take-over`, do nothing. If the promotion was a mistake, run `pgkeeper rejoin` on the replica's host, which discards those writes, or remove the replica with `pgkeeper del-replica`.",
+    "If you promoted the replica with `pgkeeper take-over`, do nothing. If the promotion was a mistake, run `pgkeeper del-replica`, or run `pgkeeper rejoin` on the replica's host. A rejoin discards the replica's own writes.",
   ],
   'former-master': ['This node was the most recent master, but now runs as a standby.', null],
   'server-lost': [
