@@ -59,6 +59,10 @@ for (const program of ['haproxy', 'haproxy-13'])
         assert.ok(a.requests.every(({ check, query }) => check === 'other' || query.has('permit')));
         await b.become('master');
         await until('writes reach the successor', async () => (await write()) === 'b');
+        // HAProxy keeps only a master whose worker has said that it stays, which is a separate check.
+        await until('HAProxy knows that the successor stays', () =>
+          b.requests.some(({ check, query }) => check === 'stepped-down' && query.get('seen') === '1'),
+        );
         await b.become('dead');
         await delay(settleMs);
         assert.equal(await write(), 'b');
