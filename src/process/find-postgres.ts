@@ -1,7 +1,7 @@
 /** Finds PostgreSQL's server programs on this host, in a given folder or in the system's usual places. */
 
 import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { isKnownMajor, newestMajor, oldestMajor } from '../core/formats/postgres-versions.js';
 import { unknownVersionText } from '../text/unknown-version.js';
 import { askProgram } from './ask-program.js';
@@ -93,7 +93,7 @@ export function whyOutOfReach(binDirectory: string): string | null {
 
 /** Throws a message for the operator if there is no installation, or if the given folder is unusable. */
 export function findPostgres(given: string | null, flag = '--bin'): PostgresInstallation {
-  const found = given === null ? firstInstallation(flag) : readInstallation(given);
+  const found = given === null ? firstInstallation(flag) : readInstallation(resolve(given));
   const problem = whyOutOfReach(found.binDirectory);
   if (problem !== null) throw new Error(problem);
   return found;

@@ -361,7 +361,7 @@ export function programsOfUnit(dataDirectory: string): string | undefined {
 
 export function programsOf(given: string | undefined): string {
   try {
-    return findPostgres(given === undefined ? null : resolve(given), '--bin-directory').binDirectory;
+    return findPostgres(given ?? null, '--bin-directory').binDirectory;
   } catch (error) {
     throw refused(messageOf(error));
   }

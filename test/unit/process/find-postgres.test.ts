@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { test } from 'node:test';
 import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-versions.js';
 import { findPostgres, readAnyInstallation } from '../../../src/process/find-postgres.js';
@@ -20,6 +20,15 @@ test('root gets advice if the programs are in a folder that other users cannot e
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
+});
+
+test('a relative folder becomes absolute, because the programs run in another working directory', (context) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-bin-'));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  chmodSync(folder, 0o755);
+  for (const name of ['postgres', 'initdb', 'pg_ctl'])
+    writeFileSync(join(folder, name), '#!/bin/sh\necho "postgres (PostgreSQL) 17.4"\n', { mode: 0o755 });
+  assert.equal(findPostgres(relative('.', folder)).binDirectory, folder);
 });
 
 test('an unknown version is refused with the supported range and advice, and is still found for a node', (context) => {
