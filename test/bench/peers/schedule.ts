@@ -85,7 +85,8 @@ export async function measurePeers(
     if (parts.includes('idle')) await allFinished(contenders.map((one) => measureIdleCost(comparison, one)));
     // The CPU decides these times, so only one cluster works at a time.
     await inTurns(contenders, [
-      ...times('crash', crash, runs),
+      // Patroni notices a crash at a random point of its 10 s loop.
+      ...times('crash', crash, 3 * runs),
       ...times('switchover', switchover, runs),
       ...times('daemons', stoppedDaemon, runs),
       ...times('cpu', cpuLimit, whyNoLimit === null ? 1 : 0),
