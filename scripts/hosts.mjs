@@ -103,9 +103,9 @@ function runOnDebian13() {
   const packages = join(folder, 'debian-13');
   mkdirSync(packages, { recursive: true });
   const build = (name, options) => buildOnDebian13(folder, join(packages, `${name}.deb`), options);
-  const released = join(packages, '0.8.0.deb');
+  const released = join(packages, '0.9.0.deb');
   const others = () => ({
-    '0.8.0': existsSync(released) ? released : build('0.8.0', { commit: 'e4fb6a32', isBundled: true }),
+    '0.9.0': existsSync(released) ? released : build('0.9.0', { commit: '68cdf695', isBundled: true }),
     ...(onDebian13.some(({ name }) => name === 'hosts/last-release') && {
       bundled: build('bundled', { isBundled: true }),
     }),
@@ -128,7 +128,7 @@ function runOnDebian12() {
   const forDebian = () => ({
     PGKEEPER_HOSTS_DEB: buildPackage(root, version, 'deb'),
     PGKEEPER_HOSTS_OTHER_DEBS: JSON.stringify({
-      '0.8.0': releasedPackage('0.8.0', 'e4fb6a32', 'deb'),
+      '0.9.0': releasedPackage('0.9.0', '68cdf695', 'deb'),
       '0.4.0': releasedPackage('0.4.0', 'dfc1c4ea', 'deb'),
       '0.3.0': releasedPackage('0.3.0', 'dca8a8db', 'deb'),
     }),

@@ -3,7 +3,7 @@
 name: pgkeeper
 
 x-container: &container
-  image: ${PGKEEPER_IMAGE:-localhost/pgkeeper:0.9.0}
+  image: ${PGKEEPER_IMAGE:-localhost/pgkeeper:0.10.0}
   read_only: true
   tmpfs: [/tmp]
   # The official base declares one of these as a volume, and each container would leave an anonymous one behind.
@@ -138,7 +138,7 @@ services:
   # It has no health check, because the cluster works without it.
   pool:
     <<: *container
-    image: ${POOL_IMAGE:-${PGKEEPER_IMAGE:-localhost/pgkeeper:0.9.0}}
+    image: ${POOL_IMAGE:-${PGKEEPER_IMAGE:-localhost/pgkeeper:0.10.0}}
     # 0 or 1. The nodes know only one address.
     scale: ${POOLS:-1}
     restart: unless-stopped

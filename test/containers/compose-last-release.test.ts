@@ -12,19 +12,19 @@ const poolPort = 6432;
 let project: ComposeProject;
 
 before(async () => {
-  const show = ['-C', packageFolder, 'show', 'e4fb6a32:deploy/container/compose.yaml'];
+  const show = ['-C', packageFolder, 'show', '68cdf695:deploy/container/compose.yaml'];
   project = await ComposeProject.prepare({ 'compose.yaml': execFileSync('git', show, { encoding: 'utf8' }) });
-  await project.loadReleasedImage('0.8.0');
+  await project.loadReleasedImage('0.9.0');
   await project.compose('up', '--wait');
   await project.sql(await project.master(), applicationSql);
   await project.untilPoolIsListed(true);
 });
 after(() => project?.box.stop());
 
-test('the nodes of 0.8.0 are replaced behind the old pool without an error', (context) =>
+test('the nodes of 0.9.0 are replaced behind the old pool without an error', (context) =>
   project.withLogs(async () => {
     const version = () => project.sql('n1', 'select pgkeeper.version()');
-    assert.equal(await version(), '0.8.0');
+    assert.equal(await version(), '0.9.0');
     project.write('compose.yaml', readFileSync(composeFile, 'utf8'));
     const errors = await errorsDuring(context, project.application(poolPort), async () => {
       const second = await project.shell('docker compose run --rm --no-deps n1');

@@ -13,6 +13,7 @@ for (const [release, hasLimits] of [
   ['0.6.0', true],
   ['0.7.0', true],
   ['0.8.0', true],
+  ['0.9.0', true],
 ] as const)
   describe(`the chart of ${release}`, { concurrency: false }, () => {
     let kubernetes: Kubernetes;

@@ -1,4 +1,4 @@
-/** Follows docs/upgrade.md from the .deb of release 0.8.0, and then uses what is new. That package bundles Node.js, and the new one uses Debian's. */
+/** Follows docs/upgrade.md from the .deb of release 0.9.0, and then uses what is new. That package bundles Node.js, and the new one uses Debian's. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -35,11 +35,11 @@ async function assertSurvivesKilledGuardAndReboot(runtime: string) {
   assert.equal(await master.run('readlink /proc/$(systemctl show -P MainPID pgkeeper)/exe'), runtime);
 }
 
-cluster.step('init and join of release 0.8.0', () => cluster.install('0.8.0', [debian, debian, debian]));
+cluster.step('init and join of release 0.9.0', () => cluster.install('0.9.0', [debian, debian, debian]));
 
-cluster.step('the master can go back to 0.8.0', async () => {
+cluster.step('the master can go back to 0.9.0', async () => {
   const { master, epoch } = await cluster.untilWhole();
-  for (const deb of ['new', '0.8.0']) {
+  for (const deb of ['new', '0.9.0']) {
     await master.run(`apt-get -y --allow-downgrades install /srv/share/${deb}.deb`);
     await assertOneGuardStays(master);
   }

@@ -46,12 +46,12 @@ export const passwordIn = (output: string): string =>
   /^\s*(?:.*: +)?([\w-]{24,})$/m.exec(output)?.[1] ?? assert.fail(`no password in:\n${output}`);
 
 /** The section "Install", and the application's role and table. Returns what pgkeeper has printed. */
-export async function installByGuide(hosts: readonly SystemdHost[]): Promise<string> {
+export async function installByGuide(hosts: readonly SystemdHost[], exampleWith = example): Promise<string> {
   const [first, ...others] = hosts as [SystemdHost, ...SystemdHost[]];
-  await Promise.all(hosts.map((host) => host.run(`set -e; cd\n${example('apt install')}`)));
-  let output = await typeOn(first, example('pgkeeper init --restart'));
+  await Promise.all(hosts.map((host) => host.run(`set -e; cd\n${exampleWith('apt install')}`)));
+  let output = await typeOn(first, exampleWith('pgkeeper init --restart'));
   const password = passwordIn(output);
-  for (const host of others) output += await typeOn(host, example('pgkeeper join'), password);
-  for (const words of ['CREATE ROLE', 'PGPASSWORD']) await first.run(`set -e; cd\n${example(words)}`);
+  for (const host of others) output += await typeOn(host, exampleWith('pgkeeper join'), password);
+  for (const words of ['CREATE ROLE', 'PGPASSWORD']) await first.run(`set -e; cd\n${exampleWith(words)}`);
   return output;
 }

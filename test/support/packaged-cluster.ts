@@ -19,7 +19,7 @@ export const debianData = `/var/lib/postgresql/${debianMajor}/main`;
 export const debianUnit = `postgresql@${debianMajor}-main.service`;
 export const asPostgres = 'cd / && sudo -u postgres';
 
-type Release = 'new' | '0.8.0' | '0.4.0' | '0.3.0';
+type Release = 'new' | '0.9.0' | '0.4.0' | '0.3.0';
 
 interface Layout {
   readonly data: string;

@@ -16,6 +16,7 @@ export const releases: Readonly<Record<string, string>> = {
   '0.6.0': '8f9ca95a',
   '0.7.0': 'eab39ff8',
   '0.8.0': 'e4fb6a32',
+  '0.9.0': '68cdf695',
 };
 
 export const lastRelease = Object.keys(releases).at(-1) ?? '';

@@ -66,6 +66,10 @@ const sixthRows = `${fifthRows}; insert into pgkeeper.rebuilds (name, state) val
 const seventhGrants = `${sixthGrants}; grant select, insert, update, delete on pgkeeper.backups to ${role}`;
 const seventhRows = `${sixthRows}; insert into pgkeeper.backups (started_at, node, type, system_identifier) values (now(), 'n1', 'full', 1)`;
 
+const eighthGrants = `${seventhGrants}; grant select, insert, update, delete on pgkeeper.backup_requests, pgkeeper.restore_tests to ${role}`;
+const eighthRows = `${seventhRows}; insert into pgkeeper.backup_requests values ('full', now());
+  insert into pgkeeper.restore_tests (node, system_identifier) values ('n2', 1)`;
+
 /** `count` is the number of migrations that the release had. `rows` fills the tables that it added. */
 const releases = [
   { version: '0.1.0', count: 1, grants: firstGrants, rows: '' },
@@ -75,13 +79,8 @@ const releases = [
   { version: '0.5.0', count: 5, grants: fifthGrants, rows: fifthRows },
   { version: '0.6.0', count: 6, grants: sixthGrants, rows: sixthRows },
   { version: '0.7.0', count: 7, grants: seventhGrants, rows: seventhRows },
-  {
-    version: '0.8.0',
-    count: 8,
-    grants: `${seventhGrants}; grant select, insert, update, delete on pgkeeper.backup_requests, pgkeeper.restore_tests to ${role}`,
-    rows: `${seventhRows}; insert into pgkeeper.backup_requests values ('full', now());
-      insert into pgkeeper.restore_tests (node, system_identifier) values ('n2', 1)`,
-  },
+  { version: '0.8.0', count: 8, grants: eighthGrants, rows: eighthRows },
+  { version: '0.9.0', count: 9, grants: eighthGrants, rows: eighthRows },
 ] as const;
 
 const commonRows = `insert into pgkeeper.node_info (name, conninfo, is_master) values ('n1', 'host=a', true), ('gone', 'host=b', false), ('n2', 'host=c', false);

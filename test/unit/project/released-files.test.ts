@@ -39,6 +39,10 @@ const released = {
   'extension/upgrades/pg_keeper--0.7.0--0.8.0.sql':
     '03b4be8ebc4257bf379b8e10a2cf5eed6e07319b94b5e90e3176a30471652664',
   'migrations/0008_pg_keeper-0.8.0.sql': 'f0e2fadea05e5cf5be8cf05bf4291aad3a236b2181e7674774f35b689a63bf20',
+  'test/released/pg_keeper--0.9.0.sql': '8c9af4760823932f522b21f71d0434efebc64a76099029b07dbe82a61cd9c8e1',
+  'extension/upgrades/pg_keeper--0.8.0--0.9.0.sql':
+    'a124ab1f696c4c91c43017916a226452757786ab8cb89963e78d45a7c611e878',
+  'migrations/0009_pg_keeper-0.9.0.sql': '06a96cba7115da0b7c1580d205f8d46407abf896fa0d0077a1702a8adaf9970e',
 };
 
 test('the scripts and migrations of earlier releases are unchanged, and all are listed', () => {
