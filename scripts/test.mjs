@@ -23,7 +23,7 @@ import { matchesPattern, withEnvironment } from './tests/jobs.mjs';
 import { addToLedger, beginLedger, readLedger } from './tests/ledger.mjs';
 import { keepServersInMemory } from './tests/memory-folder.mjs';
 import { measurePace } from './tests/pace.mjs';
-import { allRuns, describeRuns, isInMainPart, restRuns } from './tests/plan.mjs';
+import { allRuns, isInFullPart, isInMainPart, oneRunOfEach, runsBeyondMainPart } from './tests/plan.mjs';
 import { fallbackMajor, Programs } from './tests/programs.mjs';
 import { mergePureUnits } from './tests/pure-units.mjs';
 import { expectRuns, minute, round } from './tests/rounds.mjs';
@@ -43,16 +43,17 @@ import { currentMajor, needsNewest, newestMajor } from './tests/versions.mjs';
 
 const usage = `npm test [-- [PATTERN] [options]]
   (nothing)          lint, types, unit tests, a short simulation, and the main paths on real servers
-  --rest             every file that \`npm test\` leaves out, once
-  --ci               a part of those within a fixed time: the essential files, changed ones, and others in turn
+  --full             that, the simulation, single servers, a few faults, and the main file of each feature; under an hour
+  --full PATTERN     the files whose path contains PATTERN, on the versions of --full; they need not be in its list
+  --ci               files that \`npm test\` leaves out, within a fixed time: essential ones, changed ones, and others in turn
   --changed          lint, types, unit tests, and the files for what differs from the upstream branch or main
   --quick            lint, types, unit tests, and the simulation with few seeds
   --all              every file, also on the other versions of PostgreSQL and from older releases, and the packages;
                      it fails if a file needs its second try
   PATTERN            the test files whose path contains it, on one version of PostgreSQL,
                      and with all seeds of the simulation; separate several with commas
-                     --rest, --ci and --all fetch PostgreSQL 18 and Node.js 24; the others use this machine's
-  --resume           with --rest or --all: only the files that have failed or not run since the last of these began
+                     --full, --ci and --all fetch PostgreSQL 18 and Node.js 24; the others use this machine's
+  --resume           with --full or --all: only the files that have failed or not run since the last of these began
   --bin DIR          use only the PostgreSQL programs in DIR
   --list             print the chosen files, and run nothing
   --no-build         use what the previous run has compiled and built
@@ -61,7 +62,7 @@ const flag = { type: 'boolean' };
 const { values, positionals } = readArguments({
   usage,
   options: {
-    rest: flag,
+    full: flag,
     ci: flag,
     changed: flag,
     quick: flag,
@@ -75,7 +76,7 @@ const { values, positionals } = readArguments({
   positionals: 1,
 });
 const [pattern = ''] = positionals;
-const given = ['rest', 'ci', 'changed', 'quick', 'all'].filter((name) => values[name]);
+const given = ['full', 'ci', 'changed', 'quick', 'all'].filter((name) => values[name]);
 if (given.length > 1) wrongUsage(`--${given[0]} and --${given[1]} exclude each other`, usage);
 const [part = pattern === '' ? 'main' : 'pattern'] = given;
 if (values['save-durations'] && (values.quick || pattern !== ''))
@@ -83,12 +84,12 @@ if (values['save-durations'] && (values.quick || pattern !== ''))
 const onlyMain = values.bin !== undefined;
 if (values['save-durations'] && onlyMain)
   wrongUsage('--save-durations records the times of the usual versions: leave out --bin', usage);
-const isWhole = (part === 'rest' || part === 'all') && pattern === '' && !onlyMain;
-if (values.resume && !isWhole)
-  wrongUsage('--resume needs --rest or --all, without a pattern and --bin', usage);
+const isResumable = (part === 'full' || part === 'all') && pattern === '' && !onlyMain;
+if (values.resume && !isResumable)
+  wrongUsage('--resume needs --full or --all, without a pattern and --bin', usage);
 const ledgerPath = join(root, 'build', 'whole-run.txt');
 const resumed = values.resume
-  ? (readLedger(ledgerPath) ?? wrongUsage('--resume needs an earlier --rest or --all in this clone', usage))
+  ? (readLedger(ledgerPath) ?? wrongUsage('--resume needs an earlier --full or --all in this clone', usage))
   : null;
 
 const isIn = (folder) => (job) => job.name.startsWith(`${folder}/`);
@@ -110,9 +111,9 @@ const ciChoice = part === 'ci' ? chooseForCi({ commit, changedPaths: changedForC
 
 const runsOfPart = {
   main: (options) => allRuns(options).filter(isInMainPart),
-  rest: restRuns,
+  full: (options) => oneRunOfEach(options).filter((job) => pattern !== '' || isInFullPart(job)),
   ci: (options) => [
-    ...restRuns(options).filter(({ name }) => ciChoice.names.includes(name)),
+    ...runsBeyondMainPart(options).filter(({ name }) => ciChoice.names.includes(name)),
     ...(onlyMain || options.mainMajor === options.newest ? [] : runsOnNewest(options.newest)),
   ],
   changed: (options) => allRuns(options).filter((job) => isUnit(job) || changed.has(job.name)),
@@ -126,8 +127,10 @@ const chosenOn = (mainMajor, newest = newestMajor) =>
     ({ name, title }) => matchesPattern(`test/${name}.test.ts`, pattern) && !resumed?.passed.has(title),
   );
 
-function describeLeftOut(mainMajor) {
-  if (part === 'main') return ['Left to `npm test -- --rest`:', ...describeRuns(restRuns({ mainMajor }))];
+function describeLeftOut() {
+  if (part === 'main') return ['Before you finish a piece of work, run `npm test -- --full`.'];
+  if (part === 'full' && pattern === '')
+    return ['Not every file is in this list. `npm test -- --changed` runs those for your changes.'];
   if (part !== 'ci') return [];
   const noHistory = `No file counted as changed, because the git history lacks the commit in ${wholePassFile}.`;
   return [...describeChoice(ciChoice), ...(changedForCi === null ? [noHistory] : [])];
@@ -167,7 +170,7 @@ async function jobsOn({ major }, programs) {
 }
 
 installDependencies();
-const usesCurrent = ['ci', 'rest', 'all'].includes(part);
+const usesCurrent = ['ci', 'full', 'all'].includes(part);
 const expected = chosenOn(usesCurrent ? currentMajor : ((await systemServer())?.major ?? fallbackMajor));
 if (values.list) {
   // A full pipe delays the write, and an exit before its end would cut the list short.
@@ -181,8 +184,8 @@ if (resumed !== null && expected.length === 0) {
   process.exit(0);
 }
 // This precedes lint and build, or --resume after their failure would count the passes of an older run.
-if (isWhole && resumed === null) beginLedger(ledgerPath, values['no-build'] ? null : commit);
-if (pattern === '' && part !== 'rest' && part !== 'ci') lint();
+if (isResumable && resumed === null) beginLedger(ledgerPath, values['no-build'] ? null : commit);
+if (pattern === '' && part !== 'ci') lint();
 if (!values['no-build']) {
   console.log('== types and build');
   compile();
@@ -207,8 +210,8 @@ expectRuns(units.length + jobs.filter(isSimulation).length + onServers.length, {
   showsTests: pattern !== '',
 });
 // A file that lacks a program passes by skipping its tests.
-if (isWhole && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
-else if (isWhole) console.log(['--resume cannot continue this run:', ...programs.advice()].join('\n'));
+if (isResumable && programs.advice().length === 0) onPass((job) => addToLedger(ledgerPath, job));
+else if (isResumable) console.log(['--resume cannot continue this run:', ...programs.advice()].join('\n'));
 if (part === 'all') refuseSecondTries();
 const simulation = paceOf === null ? null : simulate(jobs.filter(isSimulation), true);
 await round('unit tests', units, {
@@ -223,17 +226,23 @@ else {
 if (values['save-durations']) saveDurations(durations);
 const advice = programs.advice();
 if (advice.length > 0 && process.env.CI === 'true') recordFailure('with CI=true, no program may be missing');
+// --full leaves files out, so CI must go on preferring those of them that have changed.
 const isWholePass =
-  isWhole && advice.length === 0 && total.failed === 0 && commit !== null && !values['no-build'];
+  part === 'all' &&
+  isResumable &&
+  advice.length === 0 &&
+  total.failed === 0 &&
+  commit !== null &&
+  !values['no-build'];
 if (isWholePass) recordWholePass(commit);
-if (isWhole) recordSecondTries(secondTries);
+if (isResumable) recordSecondTries(secondTries);
 finish([
   `Tested with ${versions}.`,
   ...programs.substitutes(),
   ...advice,
-  ...describeLeftOut(main?.major ?? fallbackMajor),
-  ...(isWhole && total.failed > 0 ? [`After a fix, run \`npm test -- --${part} --resume\`.`] : []),
-  ...(isWhole && secondTries.length > 0 ? [`Commit ${secondTriesFile}.`] : []),
+  ...describeLeftOut(),
+  ...(isResumable && total.failed > 0 ? [`After a fix, run \`npm test -- --${part} --resume\`.`] : []),
+  ...(isResumable && secondTries.length > 0 ? [`Commit ${secondTriesFile}.`] : []),
   ...(isWholePass
     ? [`Commit ${wholePassFile}, so that CI prefers the tests of what changes from now on.`]
     : []),

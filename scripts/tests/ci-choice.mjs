@@ -4,7 +4,7 @@ import { testsOf } from './changes.mjs';
 import { alwaysInCi, alwaysOnNewest } from './ci-always.mjs';
 import { estimateSeconds } from './estimate.mjs';
 import { jobsIn } from './jobs.mjs';
-import { onMajor, restRuns } from './plan.mjs';
+import { onMajor, runsBeyondMainPart } from './plan.mjs';
 import { currentMajor, newestMajor } from './versions.mjs';
 
 /** Of CI's 35 minutes, `npm test` has 10. Fetching programs and second tries have the rest. */
@@ -35,7 +35,11 @@ function testsOfChanges(paths) {
 }
 
 /** Divides the `candidates` by name. `changedLeftOut` is the part of `leftOut` that tests one of the `changedPaths`. */
-export function chooseForCi({ commit, changedPaths, candidates = restRuns({ mainMajor: currentMajor }) }) {
+export function chooseForCi({
+  commit,
+  changedPaths,
+  candidates = runsBeyondMainPart({ mainMajor: currentMajor }),
+}) {
   const chosen = new Set([...candidates.filter(({ name }) => alwaysInCi.includes(name)), ...runsOnNewest()]);
   const addWhatFits = (jobs, maxSeconds) => {
     for (const job of jobs)
@@ -61,7 +65,7 @@ export function chooseForCi({ commit, changedPaths, candidates = restRuns({ main
 export function describeChoice({ names, leftOut, changedLeftOut, seconds }) {
   return [
     `Chose ${names.length} files, for an estimated ${Math.round(seconds / 60)} minutes on two slow cores.`,
-    `Left out ${leftOut.length} files. \`npm test -- --rest\` runs them.`,
+    `Left out ${leftOut.length} files. To run one, use \`npm test -- --full PATTERN\`.`,
     ...(changedLeftOut.length > 0 ? ['These of them test something that has changed:'] : []),
     ...changedLeftOut.map((name) => `  ${name}`),
   ];

@@ -1,4 +1,4 @@
-// Asks git what has changed: for `--changed` on this branch, and for `--ci` since the last whole pass of `--rest`.
+// Asks git what has changed: for `--changed` on this branch, and for `--ci` since the last pass of `--all`.
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

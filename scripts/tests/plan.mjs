@@ -1,4 +1,4 @@
-// Lists every run of a test file, and divides the runs between `npm test` and `npm test -- --rest`. Starts nothing.
+// Lists every run of a test file, and says which runs `npm test` and `npm test -- --full` have. Starts nothing.
 import { jobsIn } from './jobs.mjs';
 import {
   appliesTo,
@@ -36,6 +36,38 @@ const isMainFile = ({ name }) => name.startsWith('unit/') || mainFiles.includes(
 
 /** Whether `npm test` has this run. */
 export const isInMainPart = (job) => job.variant === undefined && isMainFile(job);
+
+/** What `--full` adds to `npm test`: whole folders, and one file of clusters for each feature. It must fit into an hour. */
+export const fullList = [
+  'simulation/',
+  'faults/',
+  'integration/serial/',
+  'integration/servers/',
+  'integration/parallel/archive-gap',
+  'integration/parallel/durability',
+  'integration/parallel/from-backup',
+  'integration/parallel/from-patroni',
+  'integration/parallel/hba',
+  'integration/parallel/logical-slots',
+  'integration/parallel/major-upgrade',
+  'integration/parallel/managed-proxies',
+  'integration/parallel/pages',
+  'integration/parallel/password',
+  'integration/parallel/replicas',
+  'integration/parallel/restart',
+  'integration/parallel/restore-test',
+  'integration/parallel/rolling-upgrade',
+  'integration/parallel/scheduled-backups',
+  'integration/parallel/second-site',
+  'integration/parallel/slots',
+  'integration/parallel/two-nodes',
+  'integration/parallel/witness',
+  'integration/parallel/zones',
+];
+
+export const isInFullPart = ({ name }) =>
+  isMainFile({ name }) ||
+  fullList.some((entry) => (entry.endsWith('/') ? name.startsWith(entry) : name === entry));
 
 /** A variant is a further run of a file, on another installation than the main one or from an older release. */
 export const onMajor = (job, major) => ({ ...job, title: `${job.title} on ${major}`, variant: { major } });
@@ -84,22 +116,13 @@ export function allRuns({ mainMajor, newest = newestMajor, onlyMain = false, all
 }
 
 /** One run of each file that `npm test` lacks. Of two runs it takes the later, on whose version the file tests more. */
-export function restRuns(options) {
+export function runsBeyondMainPart(options) {
   const runs = allRuns(options).filter((job) => !isMainFile(job));
   return [...new Map(runs.map((job) => [job.name, job])).values()];
 }
 
-const kinds = [
-  ['simulation/', 'files of the simulation'],
-  ['integration/', 'files on real servers'],
-  ['faults/', 'files with faults on real hosts, which need root'],
+/** One run of every file, apart from the packages. `--full` takes those that are `isInFullPart`, or match its pattern. */
+export const oneRunOfEach = (options) => [
+  ...allRuns(options).filter(isInMainPart),
+  ...runsBeyondMainPart(options),
 ];
-
-/** Counts the runs by their kind, one kind a line. */
-export function describeRuns(jobs) {
-  const counts = kinds.map(([folder, text]) => [
-    jobs.filter(({ name }) => name.startsWith(folder)).length,
-    text,
-  ]);
-  return counts.filter(([count]) => count > 0).map(([count, text]) => `${String(count).padStart(6)} ${text}`);
-}

@@ -1,4 +1,4 @@
-// Keeps a committed list of the files that a whole run had to try twice, so that a repeated one can be seen.
+// Keeps a committed list of the files that `--full` or `--all` had to try twice, so that a repeated one can be seen.
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '../setup.mjs';

@@ -8,7 +8,7 @@ export const newestMajor = 19;
 /** It takes the place of the newest version if that cannot be had. */
 export const previousMajor = newestMajor - 1;
 export const oldestMajor = 14;
-/** What new users install. `--ci`, `--rest`, `--all` and the faults run on these. */
+/** What new users install. `--ci`, `--full`, `--all` and the faults run on these. */
 export const currentMajor = 18;
 export const currentNodeMajor = 24;
 

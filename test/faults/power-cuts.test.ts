@@ -19,7 +19,7 @@ import { skipLoudly } from '../support/skip.js';
 
 interface Step {
   readonly command: string;
-  /** `npm test -- --rest` runs only these steps, and cuts the power after the last of them. */
+  /** `npm test -- --full` runs only these steps, and cuts the power after the last of them. */
   readonly quick?: boolean;
   readonly run: (scene: PowerScene) => Promise<unknown>;
   /** Brings the cluster back, if a boot does not. */

@@ -39,7 +39,7 @@ export interface Expected {
 }
 
 export interface CaseOptions {
-  /** Also runs in `npm test -- --rest`. */
+  /** Also runs in `npm test -- --full`. */
   readonly quick?: boolean;
   /** Why this machine cannot run the case; null = it can. */
   readonly whyNot?: string | null;
@@ -64,7 +64,7 @@ export async function takenOver(scene: FaultScene, codes: Expected['codes']): Pr
   return { master: 'another', codes };
 }
 
-/** `npm test -- --rest` runs a part of the suite, `npm run faults` all of it. */
+/** `npm test -- --full` runs a part of the suite, `npm run faults` all of it. */
 export const quickOnly = process.env['PGKEEPER_FAULTS'] === 'quick';
 export const partOfName = process.env['PGKEEPER_FAULT_CASE'] ?? '';
 const eventsTimeoutMs = 15_000;

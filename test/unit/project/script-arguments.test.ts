@@ -43,7 +43,7 @@ test('a non-numeric value, a folder without programs and an extra argument are r
     ['build/test/simulation/runs/soak.js', ['--seeds', 'many'], /^--seeds takes a number, not "many"\n/],
     ['build/test/simulation/runs/soak.js', ['n1'], /^"n1" is not understood\n/],
     ['build/test/bench/main.js', ['--bin', '/nowhere'], /^--bin: \/nowhere holds no initdb\n/],
-    ['scripts/test.mjs', ['--rest', '--changed'], /^--rest and --changed exclude each other\n/],
+    ['scripts/test.mjs', ['--full', '--changed'], /^--full and --changed exclude each other\n/],
     ['scripts/faults.mjs', ['--records'], /^Option '--records <value>' argument missing\n/],
     ['scripts/regress.mjs', ['--major', '9'], /^--major takes a version from \d+ to \d+, not "9"\n/],
   ] as const) {

@@ -14,7 +14,7 @@ const { budgetSeconds, chooseForCi, describeChoice, runsOnNewest } = await scrip
 const { durationOf } = await script('durations.mjs');
 const { estimateSeconds } = await script('estimate.mjs');
 const { changedSinceWholePass, headCommit, recordWholePass } = await script('git.mjs');
-const { restRuns } = await script('plan.mjs');
+const { runsBeyondMainPart } = await script('plan.mjs');
 const { programsNamedBy } = await script('programs.mjs');
 
 interface Named {
@@ -24,7 +24,7 @@ type Choice = Record<'names' | 'leftOut' | 'changedLeftOut', readonly string[]> 
   readonly seconds: number;
 };
 
-const rest: readonly Named[] = restRuns({ mainMajor: 15 });
+const rest: readonly Named[] = runsBeyondMainPart({ mainMajor: 15 });
 const fixed = rest.filter(({ name }) => alwaysInCi.includes(name));
 const namesOf = (items: readonly Named[]) => items.map(({ name }) => name);
 const pathsOf = (jobs: readonly Named[]) => jobs.map(({ name }) => `test/${name}.test.ts`);

@@ -1,4 +1,4 @@
-/** `npm test` and `--rest` together run every test file, and `--changed` knows every folder. */
+/** What `npm test`, `--full` and `--all` run, and that `--changed` knows every folder. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { newestMajor, oldestMajor } from '../../../src/core/formats/postgres-ver
 import { packageFolder } from '../../support/extension-files.js';
 
 const script = (name: string) => import(pathToFileURL(join(packageFolder, 'scripts', 'tests', name)).href);
-const { allRuns, mainPaths } = await script('plan.mjs');
+const { allRuns, fullList, mainPaths, runsBeyondMainPart } = await script('plan.mjs');
 const { testsOf, testsOfFolders } = await script('changes.mjs');
 
 const listed = (...args: readonly string[]) =>
@@ -19,16 +19,49 @@ const listed = (...args: readonly string[]) =>
     .trim()
     .split('\n');
 
-test('the two parts share no run, and have every test file that needs no command of its own', () => {
-  const [main, rest] = [listed(), listed('--rest')];
+const nameOf = (title: string) => title.split(' ')[0];
+
+test('--full has npm test, what CI always runs, and the main test of each feature, each file once', async () => {
+  const { alwaysInCi } = await script('ci-always.mjs');
+  const full = listed('--full').map(nameOf);
+  const features = readFileSync(join(packageFolder, 'CONTRIBUTING.md'), 'utf8').match(
+    /(?<=`)(parallel|serial|servers)\/[\w-]+(?=` \|$)/gm,
+  );
+  assert.ok(features !== null && features.length >= 20);
+  const wanted = [...listed(), ...alwaysInCi, ...features.map((name) => `integration/${name}`)];
   assert.deepEqual(
-    main.filter((title) => rest.includes(title)),
+    wanted.filter((name) => !full.includes(name)),
     [],
   );
+  assert.equal(new Set(full).size, full.length);
+});
+
+test('by the recorded times, --full takes less than an hour on two cores', async () => {
+  const { estimateSeconds } = await script('estimate.mjs');
+  const recorded = JSON.parse(readFileSync(join(packageFolder, 'test', 'durations.json'), 'utf8'));
+  const runs = listed('--full')
+    .map((title) => ({ title, name: nameOf(title) }))
+    .filter(({ name = '' }) => name in recorded);
+  // Lint, the build and the unit tests have no recorded times.
+  const minutes = 4 + estimateSeconds(runs) / 60;
+  assert.ok(minutes < 60, `${minutes} minutes: make a file cheaper, or shorten fullList in plan.mjs`);
+});
+
+test('with a pattern, --full runs any file once, also one that is not in its list', () => {
+  assert.ok(!listed('--full').includes('integration/parallel/dumps'));
+  assert.deepEqual(listed('--full', 'parallel/dumps,serial/failover,wal-room-logical'), [
+    'integration/serial/failover',
+    'integration/parallel/dumps',
+    'integration/parallel/wal-room-logical on 16',
+  ]);
+});
+
+test('npm test and the files from which CI chooses are every test file that needs no command of its own', () => {
   const files = readdirSync(join(packageFolder, 'test'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.test.ts') && !/^(packages|hosts|containers|regress)\//.test(path))
     .map((path) => path.replace('.test.ts', ''));
-  assert.deepEqual([...main, ...rest].map((title) => title.split(' ')[0]).sort(), files.sort());
+  const candidates = runsBeyondMainPart({ mainMajor: 18 }).map(({ name }: { name: string }) => name);
+  assert.deepEqual([...listed(), ...candidates].sort(), files.sort());
   assert.match(
     readFileSync(join(packageFolder, '.ci', 'run'), 'utf8'),
     /^npm test -- "\$@"\nexec npm test -- --ci --no-build "\$@"$/m,
@@ -76,9 +109,12 @@ test('the tests run on the versions that the program supports', async () => {
   assert.deepEqual([tested.oldestMajor, tested.newestMajor], [oldestMajor, newestMajor]);
 });
 
-test('the lists of main paths and of folders name only what exists', () => {
+test('the lists of files and of folders name only what exists', () => {
   const names = [...Object.values(mainPaths), ...Object.values(testsOfFolders)].flat();
-  const paths = [...names.map((name) => `test/${name}.test.ts`), ...Object.keys(testsOfFolders)];
+  const paths = [
+    ...[...names, ...fullList].map((name) => `test/${name}${name.endsWith('/') ? '' : '.test.ts'}`),
+    ...Object.keys(testsOfFolders),
+  ];
   assert.deepEqual(
     paths.filter((path) => !existsSync(join(packageFolder, path))),
     [],
