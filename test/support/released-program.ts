@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { compareMinor } from '../../src/postgres/registry/schema-version.js';
 import { packageFolder } from './extension-files.js';
 import { installation } from './registry-servers.js';
 
@@ -23,7 +24,7 @@ export const lastRelease = Object.keys(releases).at(-1) ?? '';
 
 /** On a newer PostgreSQL than it supports, a release refuses to create a node, and misreads pg_control. */
 export function whyNoNodesOf(version: string): string | false {
-  const newestMajor = version < '0.5.0' ? 18 : 19;
+  const newestMajor = compareMinor(version, '0.5.0') < 0 ? 18 : 19;
   return installation.major > newestMajor && `${version} does not support PostgreSQL ${installation.major}`;
 }
 

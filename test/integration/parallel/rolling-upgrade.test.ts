@@ -147,6 +147,20 @@ if (released === null) {
       },
     );
 
+    if (version === lastRelease)
+      step('the old program knows that the objects are newer, and leaves them alone', async () => {
+        const { server } = await three.master();
+        const newer = `the installed objects have version ${programVersion()}, this program is ${version}`;
+        const text = `${newer}; install the newer pgkeeper on this host; the worker continues to use them`;
+        await until('the old worker logs the version difference', () =>
+          readFileSync(three.node('n1').worker.logPath, 'utf8').includes(text),
+        );
+        const conninfo = `host=${server.host} port=${server.port} user=postgres dbname=postgres`;
+        const migrated = await pgkeeper(['migrate', '-d', conninfo], {}, released.path);
+        assert.equal(migrated.code, 0, migrated.err);
+        assert.deepEqual(await server.query('select pgkeeper.version()'), [{ version: programVersion() }]);
+      });
+
     step('after the last worker is upgraded, failover works and check reports one version', async () => {
       await upgradeWorker(three.node('n1'));
       const next = await failOver();

@@ -29,3 +29,19 @@ test('newer objects are accepted; missing or foreign ones are not', () => {
   assert.equal(checkSchemaVersion({ kind: 'missing' }, '0.2.0').kind, 'unusable');
   assert.equal(checkSchemaVersion({ kind: 'foreign', detail: 'theirs' }, '0.2.0').kind, 'unusable');
 });
+
+test('versions are compared as numbers, so 0.10.0 comes after 0.9.0 and is not 0.1.0', () => {
+  const fixFor = (objects: string, program: string) => {
+    const verdict = checkSchemaVersion({ kind: 'migration', version: objects }, program);
+    return verdict.kind === 'differs' ? verdict.fix : verdict.kind;
+  };
+  for (const [older, newer] of [
+    ['0.9.0', '0.10.0'],
+    ['0.1.0', '0.10.0'],
+    ['0.10.0', '1.0.0'],
+  ] as const) {
+    assert.equal(fixFor(older, newer), 'on the master: pgkeeper migrate');
+    assert.equal(fixFor(newer, older), 'install the newer pgkeeper on this host');
+  }
+  assert.equal(fixFor('0.10.0', '0.10.1'), 'usable');
+});

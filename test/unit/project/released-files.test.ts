@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { compareMinor } from '../../../src/postgres/registry/schema-version.js';
 import { programVersion } from '../../../src/terminal/version.js';
 import { packageFolder } from '../../support/extension-files.js';
 
@@ -54,4 +55,21 @@ test('the scripts and migrations of earlier releases are unchanged, and all are 
       .update(readFileSync(join(packageFolder, path)))
       .digest('hex');
   assert.deepEqual(Object.fromEntries(files.map((path) => [path, digestOf(path)])), released);
+});
+
+test('the migrations and the upgrade scripts lead through the releases in the order of their numbers', () => {
+  const filesIn = (folder: string) => readdirSync(join(packageFolder, folder));
+  const versions = filesIn('test/released')
+    .flatMap((name) => /\d+\.\d+\.\d+/.exec(name) ?? [])
+    .sort(compareMinor)
+    .concat(programVersion());
+  assert.deepEqual(versions.slice(8, 10), ['0.9.0', '0.10.0']);
+  assert.deepEqual(
+    filesIn('migrations').sort(),
+    versions.map((version, i) => `${String(i + 1).padStart(4, '0')}_pg_keeper-${version}.sql`),
+  );
+  assert.deepEqual(
+    new Set(filesIn('extension/upgrades').filter((name) => name.startsWith('pg_keeper--'))),
+    new Set(versions.slice(1).map((version, i) => `pg_keeper--${versions[i]}--${version}.sql`)),
+  );
 });
