@@ -73,8 +73,10 @@ extern void GateBeforeFunction(Oid function);
 extern void GateGuardRestoreCommand(void);
 
 /* settings.c */
+extern struct config_generic *GateLookUpSetting(const char *name);
 extern struct config_generic *GateFindSetting(const char *name);
 extern struct config_string *GateStringOf(struct config_generic *setting);
+extern struct config_real *GateRealOf(struct config_generic *setting);
 
 /* standby_names.c */
 extern bool StandbyNamesAreUnset(void);

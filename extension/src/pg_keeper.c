@@ -29,6 +29,7 @@
 
 #include "gate.h"
 #include "permit.h"
+#include "pool.h"
 
 PG_MODULE_MAGIC;
 
@@ -164,7 +165,7 @@ gate_object_access(ObjectAccessType access, Oid classId, Oid objectId,
 static const char *
 show_version(void)
 {
-	return "6";
+	return "7";
 }
 
 static bool
@@ -278,6 +279,7 @@ _PG_init(void)
 	define_report("pg_keeper.gate_version",
 				  "Shows the version of the loaded commit gate.",
 				  &gate_version, show_version);
+	PoolDefineSettings();
 	GateWatchStandbyNames();
 	GateGuardRestoreCommand();
 	WatcherOpenLibrary();

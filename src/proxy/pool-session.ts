@@ -2,11 +2,15 @@
  * The two settings of PgBouncer with which the server's module keeps pooled clients apart.
  * docs/internals/pooled-sessions.md explains them. Pure.
  */
+import { wrongUsage } from '../terminal/exit-codes.js';
 
 /** The first version of the module that knows pooled sessions. */
 export const poolModuleVersion = 7;
 
-/** PgBouncer refuses a login that gives any other setting, except its own five, such as TimeZone. */
+/**
+ * PgBouncer refuses a login that gives any other setting, except its own five, such as TimeZone. The module has the
+ * same list, in pool_carrier.c, because PgBouncer cannot send a connect_query of over 500 bytes.
+ */
 const loginSettings = [
   'IntervalStyle',
   'search_path',
@@ -33,7 +37,9 @@ const loginSettings = [
 ];
 
 /** Each carries 120 bytes of a client's settings. */
-const carriers = Array.from({ length: 32 }, (_, number) => `pg_keeper.pool_${number}`);
+const carriers = Array.from({ length: 32 }, (_, number) => `pgk.p${number}`);
+
+const maxListLength = 400;
 
 /** The value of track_extra_parameters. `more` are further settings that clients may give at login. */
 export function trackedParameters(more: readonly string[] = []): string {
@@ -45,5 +51,11 @@ export function trackedParameters(more: readonly string[] = []): string {
  * lacks the module.
  */
 export function connectQuery(tracked: string): string {
-  return `set local exit_on_error = on; show pg_keeper.pool_version; set local pg_keeper.pool = $$${tracked}$$`;
+  const more = tracked.split(',').filter((name) => !loginSettings.includes(name) && !carriers.includes(name));
+  const list = ['on', ...more].join(',');
+  if (list.length > maxListLength)
+    throw wrongUsage(
+      `the names of track_extra_parameters may have at most ${maxListLength} characters together`,
+    );
+  return `set local exit_on_error = on; show pg_keeper.pool_version; set local pg_keeper.pool = $$${list}$$`;
 }

@@ -1,0 +1,87 @@
+/*-------------------------------------------------------------------------
+ *
+ * pool.h
+ *	  Declarations shared by the files that keep a pool's clients apart.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef PG_KEEPER_POOL_H
+#define PG_KEEPER_POOL_H
+
+#include "access/xact.h"
+#include "nodes/pg_list.h"
+#include "utils/guc_tables.h"
+
+#include "versions.h"
+
+/* How each of our hints ends. */
+#define POOL_BYPASS "connect to the write port, by default 5000, which bypasses the pool."
+
+/* Raises the error for state that another client would inherit.  "instead" ends before ", or". */
+#define PoolRefuse(message, instead) \
+	ereport(ERROR, errcode(ERRCODE_FEATURE_NOT_SUPPORTED), message, \
+			errdetail("Clients of the pool share their server sessions between transactions."), \
+			errhint("%s, or " POOL_BYPASS, instead))
+
+/* The values are the letters that stand for them in the carrier. */
+typedef enum PoolEntryKind
+{
+	POOL_LOGIN = 'l',			/* given at login, so RESET returns to it */
+	POOL_SESSION = 's',			/* from SET or set_config */
+	POOL_DEFINED = 'u',			/* a custom setting that exists, but is unset */
+	POOL_TOKEN = 't'			/* makes the carrier differ from all others */
+} PoolEntryKind;
+
+/* A client's state is a List of these. */
+typedef struct PoolEntry
+{
+	PoolEntryKind kind;
+	const char *name;
+	const char *value;
+} PoolEntry;
+
+/* pool_session.c */
+extern void PoolDefineSettings(void);
+
+/* pool_carrier.c */
+extern const char *PoolTrackParameters(const char *mark);
+extern void PoolReportWelcome(void);
+extern bool PoolFitsCarrier(List *entries);
+extern void PoolReportCarrier(List *entries, uint64 token);
+extern bool PoolReadReplay(const char *text, bool is_unused_session);
+extern void PoolApplyReplay(void);
+
+/* pool_settings.c */
+extern PoolEntry *PoolMakeEntry(PoolEntryKind kind, const char *name, const char *value);
+extern PoolEntry *PoolFindEntry(List *entries, PoolEntryKind kind, const char *name);
+extern void PoolKeepSettingsAsDefaults(void);
+extern List *PoolCheckSettings(void);
+extern void PoolRememberSettings(void);
+extern List *PoolRememberedSettings(void);
+extern void PoolResetSettings(void);
+extern void PoolApplySettings(List *entries, List *login);
+extern void PoolRestoreLoginSettings(void);
+
+/* pool_variables.c */
+extern List *PoolChangedVariables(void);
+extern char *PoolCommittedValue(struct config_generic *variable);
+extern void PoolRemovePlaceholders(List *variables);
+
+/* pool_statements.c */
+extern void PoolNoteParse(void);
+extern void PoolNoteMessage(char type);
+extern void PoolCheckBoundStatement(void);
+extern bool PoolEndStatementCycle(void);
+extern void PoolCheckInputSettings(void);
+extern void PoolNotePrepare(const char *name);
+extern bool PoolDeallocate(const char *name, bool is_top_level);
+extern void PoolCheckPrepared(void);
+extern void PoolDropPrepared(void);
+
+/* pool_refusals.c */
+extern void PoolCheckUtility(Node *stmt);
+extern void PoolCheckFunction(Oid function);
+extern void PoolCheckTemporaryObjects(void);
+extern const char *PoolHintForError(const char *fields);
+
+#endif							/* PG_KEEPER_POOL_H */
