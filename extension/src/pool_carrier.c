@@ -59,7 +59,8 @@ static List *true_names = NIL;
  */
 static List *login_names = NIL;
 
-/* The replay in progress, in MessageContext. */
+/* The last replay.  PostgreSQL resets MessageContext before ReadyForQuery, when we still need this. */
+static MemoryContext replay_context;
 static List *carried;
 static List *given;
 
@@ -125,6 +126,7 @@ PoolTrackParameters(const char *mark)
 	List	   *list;
 	ListCell   *cell;
 
+	replay_context = AllocSetContextCreate(TopMemoryContext, "pg_keeper replay", ALLOCSET_DEFAULT_SIZES);
 	initStringInfo(&names);
 	appendStringInfo(&names, USUAL_NAMES "%s", mark + strcspn(mark, ","));
 	if (!SplitGUCList(pstrdup(names.data), ',', &list))
@@ -387,7 +389,8 @@ PoolReadReplay(const char *text, bool is_unused_session)
 	if (!has_part && (!is_unused_session || has_other_statement || has_other_name))
 		return false;
 
-	before = MemoryContextSwitchTo(MessageContext);
+	MemoryContextReset(replay_context);
+	before = MemoryContextSwitchTo(replay_context);
 	memcpy(parts, reported, sizeof(parts));
 	given = NIL;
 	foreach(cell, statements)
@@ -431,7 +434,7 @@ PoolReadReplay(const char *text, bool is_unused_session)
 void
 PoolApplyReplay(void)
 {
-	MemoryContext before = MemoryContextSwitchTo(MessageContext);
+	MemoryContext before = MemoryContextSwitchTo(replay_context);
 
 	PoolApplySettings(carried, given);
 	MemoryContextSwitchTo(before);

@@ -279,13 +279,7 @@ put_ready(const char *status, size_t length)
 	if (phase == MARKED)
 		PoolReportWelcome();
 	else if (*status == 'I')
-	{
-		/* PostgreSQL's context at this point may be a lasting one. */
-		MemoryContext before = MemoryContextSwitchTo(MessageContext);
-
 		needs_session = prepare_for_next_client();
-		MemoryContextSwitchTo(before);
-	}
 	else if (may_have_set)
 		PoolCheckInputSettings();
 
