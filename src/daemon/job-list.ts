@@ -15,6 +15,7 @@ import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.
 import { checkEveryMs, checkSoonMs } from './jobs/findings/check-watch.js';
 import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
+import { lostClientsEveryMs } from './jobs/lost-clients.js';
 import { endFormerSessions } from './jobs/managed-proxies/former-sessions.js';
 import { balanceEveryMs } from './jobs/managed-proxies/pool-balancer.js';
 import { proxyUpdatesEveryMs } from './jobs/managed-proxies/proxy-updates.js';
@@ -418,6 +419,15 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       stop: () => parts.startWatch.stop(),
     },
     { name: 'pools', everyMs: loginPeriods.everyMs, busyMs: 15_000, run: () => parts.pools.run() },
+    {
+      name: 'lost-clients',
+      // The clients that wait for a lost host's locks may be what starves the worker.
+      isFixed: true,
+      everyMs: lostClientsEveryMs,
+      busyMs: 1000,
+      when: () => situation().state.name !== 'standby:electing',
+      run: (withSession) => parts.lostClients.run(withSession),
+    },
     {
       name: 'pool-closing',
       everyMs: 5000,

@@ -43,6 +43,7 @@ import { KeepWarm } from './jobs/keep-warm.js';
 import { ListenWatch } from './jobs/listen-watch.js';
 import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
+import { LostClients } from './jobs/lost-clients.js';
 import { PoolBalancer } from './jobs/managed-proxies/pool-balancer.js';
 import { ProxyUpdates } from './jobs/managed-proxies/proxy-updates.js';
 import { OwnFiles } from './jobs/own-files.js';
@@ -115,6 +116,7 @@ export type JobName =
   | 'outcomes'
   | 'pools'
   | 'pool-closing'
+  | 'lost-clients'
   | 'proxy-updates'
   | 'former-sessions'
   | 'pool-limits'
@@ -193,6 +195,7 @@ export interface Parts {
   readonly outcomes: OutcomeWatch;
   readonly pools: PoolWatch;
   readonly poolClosing: PoolClosing;
+  readonly lostClients: LostClients;
   readonly proxyUpdates: ProxyUpdates;
   readonly poolBalancer: PoolBalancer;
   readonly checks: CheckWatch;
@@ -260,6 +263,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const parts: Parts = {
     findings,
     outcomes: new OutcomeWatch({ ...common, wake: () => scheduler.resume('outcomes') }),
+    lostClients: new LostClients({ ...common, managesHaproxy: () => parts.proxyUpdates.isManaging }),
     pools: new PoolWatch({ ...common, onChange }),
     poolClosing: new PoolClosing({ ...common, managedPool: () => parts.proxyUpdates.pool }),
     proxyUpdates: new ProxyUpdates({

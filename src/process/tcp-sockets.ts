@@ -36,18 +36,21 @@ export function tcpSockets(): readonly TcpSocket[] {
     .flatMap((path) => readFileOrEmpty(path).split('\n'))
     .map((line) => line.trim().split(/\s+/))
     .filter((row) => row[3] === established || row[3] === listening)
-    .map((row) => {
-      const [host = '', port = ''] = row[1]?.split(':') ?? [];
-      const [peerHost = '', peerPort = ''] = row[2]?.split(':') ?? [];
-      return {
-        host: hostOf(host),
-        port: Number.parseInt(port, 16),
-        peerHost: hostOf(peerHost),
-        peerPort: Number.parseInt(peerPort, 16),
-        isListening: row[3] === listening,
-        file: `socket:[${row[9]}]`,
-      };
-    });
+    .map(socketOfRow);
+}
+
+/** `row` has the words of a line of /proc/net/tcp. */
+export function socketOfRow(row: readonly string[]): TcpSocket {
+  const [host = '', port = ''] = row[1]?.split(':') ?? [];
+  const [peerHost = '', peerPort = ''] = row[2]?.split(':') ?? [];
+  return {
+    host: hostOf(host),
+    port: Number.parseInt(port, 16),
+    peerHost: hostOf(peerHost),
+    peerPort: Number.parseInt(peerPort, 16),
+    isListening: row[3] === listening,
+    file: `socket:[${row[9]}]`,
+  };
 }
 
 export function socketsOf(pids: readonly number[]): readonly TcpSocket[] {

@@ -1,5 +1,7 @@
 /** Writes haproxy.cfg for a cluster. Pure. deploy/haproxy.cfg is its result for three example nodes. */
 
+import { keepalives } from '../settings/keepalives.js';
+
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
@@ -170,7 +172,12 @@ defaults
     timeout client 24d
     timeout server 24d
     timeout client-fin 30s
+
+    # The clients on a lost host must not keep their locks.
     option clitcpka
+    clitcpka-idle ${keepalives.idleSeconds}s
+    clitcpka-intvl ${keepalives.intervalSeconds}s
+    clitcpka-cnt ${keepalives.count}
 
     # TCP ends the sessions on a host that has been silent for \`tcp-ut\`, which must be T or more.
     # That option is on each server line, because HAProxy 2.6 ignores it here.

@@ -1,5 +1,6 @@
 /** Writes the files of a PgBouncer in front of HAProxy's write port. Pure. */
 import { poolAuthDatabase, poolAuthQuery, poolRole } from '../postgres/upkeep/pool-login.js';
+import { poolKeepaliveLines } from '../settings/keepalives.js';
 import { type Endpoint, waitMsOf } from './haproxy-cfg.js';
 
 /** An older one knows neither prepared statements in transaction mode nor all of these settings. */
@@ -91,6 +92,7 @@ auth_query = ${poolAuthQuery}
 server_connect_timeout = ${waitSeconds}
 server_login_retry = 0.1
 client_login_timeout = ${2 * waitSeconds}
+${poolKeepaliveLines}
 log_connections = 0
 log_disconnections = 0
 ${tls === null ? withoutTls : tlsLines(tls)}`;

@@ -41,6 +41,7 @@ import { validatePools } from '../../settings/cluster/validate-pools.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseBoolean } from '../../text/setting-values.js';
+import { addDefaultKeepalives, KeepalivesNotWritten } from './default-keepalives.js';
 import { HbaUpkeep } from './hba-upkeep.js';
 import type { Next } from './scheduler.js';
 import type { Warnings } from './warnings.js';
@@ -76,6 +77,8 @@ export class SettingsUpkeep {
   #retryAt = Number.POSITIVE_INFINITY;
   #trial: SetReport['trial'] = null;
   #isRecheckDue = false;
+  /** The time of the reload after which the keepalives were last looked at. */
+  #keepalivesAt = '';
   /** While a run only writes again what the server has in force: the time of the server's last reload. */
   #inForceSince: string | null = null;
 
@@ -112,7 +115,30 @@ export class SettingsUpkeep {
     await this.#reportForeignRows(client, stored);
     await this.#followSettings(client, stored).catch(failed('settings'));
     await this.#hba.follow(client, stored).catch(failed('hba'));
+    await this.#addKeepalives(client, stored.loadedAt);
     return this.#hasChanged ? 'busy' : 'idle';
+  }
+
+  async #addKeepalives(client: pg.Client, loadedAt: string): Promise<void> {
+    // A reload must not come between the steps of `pgkeeper set` or `pgkeeper hba`.
+    if (loadedAt === this.#keepalivesAt || this.#hasChanged) return;
+    const { logger, warnings, onReload } = this.#options;
+    try {
+      const names = await addDefaultKeepalives(client, () => this.#directory());
+      if (names.length > 0) {
+        logger.info(`set ${names.join(', ')} in postgresql.conf, so that a lost host keeps no locks`);
+        await reloadServer(client);
+        onReload();
+      }
+      this.#keepalivesAt = loadedAt;
+      warnings.clear('keepalives');
+    } catch (error) {
+      // Only the next reload can remove an obstacle in the files. A failed query is repeated in the next run.
+      if (error instanceof KeepalivesNotWritten) {
+        this.#keepalivesAt = loadedAt;
+        warnings.warn('keepalives', error.message);
+      } else logger.debug(`could not read the server's keepalives: ${messageOf(error)}`);
+    }
   }
 
   /** Null if the tables are missing. No release has pgkeeper.hba without them. */

@@ -6,31 +6,20 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { withKeywords } from '../../core/formats/conninfo.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { areLookupsPaused, askConsole, type PoolDatabase } from '../../postgres/upkeep/pool-closure.js';
-import { poolConsole } from '../../postgres/upkeep/pool-login.js';
-import { isWildcard } from '../../process/tcp-sockets.js';
-import type { Peer } from '../peer-list.js';
 
 const everyMs = 2000;
 
-/** Returns when `ended` is aborted. A console that does not answer leaves the pool to the probe's own test of the port. */
-export async function markWhileClosed(
-  { host, port }: Peer,
-  password: () => string,
-  ended: AbortSignal,
-): Promise<void> {
+/** `login` gives the console's conninfo with its password. Returns when `ended` is aborted. A console that does not answer leaves the pool to the probe's own test of the port. */
+export async function markWhileClosed(port: number, login: () => string, ended: AbortSignal): Promise<void> {
   const file = join(tmpdir(), `pgkeeper-pool-${port}.closed`);
-  const conninfo = poolConsole({ host: host === '*' || isWildcard(host) ? '127.0.0.1' : host, port });
   const session = new KeptSession('pgkeeper run-pool', { adminConsole: true });
   let isMarked = false;
   rmSync(file, { force: true });
   while (await delay(everyMs, true, { signal: ended }).catch(() => false)) {
     const isClosed = await session
-      .run(withKeywords(conninfo, { dbname: 'pgbouncer', password: password() }), everyMs, (client) =>
-        askConsole<PoolDatabase>(client, 'SHOW DATABASES'),
-      )
+      .run(login(), everyMs, (client) => askConsole<PoolDatabase>(client, 'SHOW DATABASES'))
       .then(areLookupsPaused, () => false);
     if (isClosed && !isMarked) writeFileSync(file, '', { flag: 'wx' });
     if (!isClosed && isMarked) rmSync(file, { force: true });

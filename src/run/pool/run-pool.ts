@@ -4,7 +4,10 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { withKeywords } from '../../core/formats/conninfo.js';
+import { poolConsole } from '../../postgres/upkeep/pool-login.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { isWildcard } from '../../process/tcp-sockets.js';
 import {
   formatUserlist,
   oldestPgBouncer,
@@ -15,6 +18,7 @@ import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js'
 import { passwordInFile } from '../../terminal/given-password.js';
 import { messageOf } from '../../text/error-text.js';
 import { markWhileClosed } from './closed-mark.js';
+import { dropLostClients } from './lost-clients.js';
 import { formatIni, listenerOf, type PoolFlags, tlsOf, userlistIn } from './pool-options.js';
 
 const watchMs = 2000;
@@ -43,7 +47,11 @@ export async function runPool(flags: PoolFlags): Promise<ExitCode> {
     if (process.getuid?.() === 0)
       throw refused('PgBouncer does not run as root; start the pool as another user');
     const password = (): string => passwordInUserlist(readFileOrEmpty(userlistIn(folder))) ?? '';
-    markWhileClosed(listenerOf(flags), password, ended.signal).catch((error: unknown) =>
+    const { host, port } = listenerOf(flags);
+    const conninfo = poolConsole({ host: host === '*' || isWildcard(host) ? '127.0.0.1' : host, port });
+    const login = (): string => withKeywords(conninfo, { dbname: 'pgbouncer', password: password() });
+    void dropLostClients(port, login, ended.signal);
+    markWhileClosed(port, login, ended.signal).catch((error: unknown) =>
       console.error(`pgkeeper: a readiness probe will not see when this pool is closed: ${messageOf(error)}`),
     );
     return await supervise(ini, followerOf(flags, folder));

@@ -3,6 +3,7 @@ import { basename } from 'node:path';
 import type { FileEntry } from '../../process/configuration-file.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
+import { isDefaultKeepalive } from '../../settings/keepalives.js';
 import { memoryFileName } from '../../settings/memory-sizes.js';
 import type { SettingValues } from '../host/options.js';
 import { workersOverrides } from '../host/server-settings.js';
@@ -21,6 +22,7 @@ export function lastValues(settings: readonly FileSetting[]): SettingValues {
 export function sharedSettings(master: readonly FileSetting[]): SettingValues {
   const isShared = ({ name, value, file }: FileSetting): boolean =>
     !ofOneNode.test(name) &&
+    !isDefaultKeepalive(name, value) &&
     ![setFileName, memoryFileName].includes(basename(file)) &&
     !(workersOverrides.includes(name) && basename(file) === 'postgresql.auto.conf') &&
     (name !== 'pg_keeper.http_listen' || /^(\*|0\.0\.0\.0|\[::\]):/.test(value));
@@ -56,7 +58,11 @@ export function leftSettings(
   own: readonly FileEntry[],
   chosen: SettingValues,
 ): readonly string[] {
-  const unsized = lastValues(master.filter(({ file }) => basename(file) !== memoryFileName));
+  const unsized = lastValues(
+    master.filter(
+      ({ name, value, file }) => basename(file) !== memoryFileName && !isDefaultKeepalive(name, value),
+    ),
+  );
   // A restore turns the master's listener off. That is no choice that this node could lack.
   const { 'pg_keeper.http_listen': listen, ...others } = unsized;
   return Object.keys(differingFrom(own, listen === 'off' ? others : unsized)).filter(

@@ -38,7 +38,12 @@ defaults
     timeout client 24d
     timeout server 24d
     timeout client-fin 30s
+
+    # The clients on a lost host must not keep their locks.
     option clitcpka
+    clitcpka-idle 5s
+    clitcpka-intvl 3s
+    clitcpka-cnt 5
     option srvtcpka
     srvtcpka-idle 5s
     srvtcpka-intvl 1s

@@ -3,6 +3,7 @@
 import { withoutGuard } from '../../../core/formats/restore-command.js';
 import { standbyLimits } from '../../../process/standby-limits.js';
 import { hasPassword, isNodeSpecific } from '../../../settings/cluster/names.js';
+import { isDefaultKeepalive } from '../../../settings/keepalives.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { withUnit } from '../../../text/setting-units.js';
 import { noOpCommand } from '../../polls/master-health.js';
@@ -44,7 +45,8 @@ function driftOf(name: string, servers: readonly Omit<Server, 'inRecovery'>[]): 
   for (const server of servers) {
     const found = server.valuesInForce?.[name];
     if (found === undefined) continue;
-    isConfigured ||= found.isConfigured;
+    // During a rolling upgrade, only some nodes have the default keepalives.
+    isConfigured ||= found.isConfigured && !isDefaultKeepalive(name, found.value);
     const shown = withUnit(withoutGuard(found.value), found.unit);
     nodesByValue.set(shown, [...(nodesByValue.get(shown) ?? []), server.name]);
   }

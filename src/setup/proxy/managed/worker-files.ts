@@ -7,6 +7,7 @@ import { haproxyCfg, waitMsOf } from '../../../proxy/haproxy-cfg.js';
 import { poolEntryHost, workerFiles } from '../../../proxy/managed.js';
 import { poolAccessOf } from '../../../proxy/pool-access.js';
 import { sessionsPerPool, sessionsPerRole } from '../../../proxy/pool-share.js';
+import { poolKeepaliveLines } from '../../../settings/keepalives.js';
 import type { Inspection } from '../inspect.js';
 import type { ProxyRequest } from '../options.js';
 
@@ -79,6 +80,7 @@ function poolFiles(
 auth_hba_file = ${workerFiles.poolRules}
 client_tls_sslmode = ${tlsMode}
 server_tls_sslmode = ${verifiesServers ? verification : requiresTls(facts) ? 'require' : 'prefer'}
+${poolKeepaliveLines}
 ; A login may wait for a free session as long as a query does.
 server_connect_timeout = ${waitSeconds}
 client_login_timeout = ${waitSeconds}
