@@ -147,6 +147,7 @@ services:
       - ${LISTEN_ADDRESS:-127.0.0.1}:${POOL_PORT:-6432}:6432
     environment:
       POOL_SET: ${POOL_SET:-}
+      POOL_SESSIONS: ${POOL_SESSIONS:-}
       ADDRESSES: 'Pool:       ${LISTEN_ADDRESS:-127.0.0.1}:${POOL_PORT:-6432}, for any role but a superuser'
     volumes: ['pool:/var/lib/pgkeeper-pool', *base-volume, *older-base-volume]
     command:

@@ -64,6 +64,12 @@ export function addRunPool(program: Command, finish: Finish): void {
     .option('--tls-key <file>', 'key of that certificate')
     .option('--require-tls', 'refuse clients and servers without TLS')
     .option('--server-ca-file <file>', "CA with which to verify the servers' certificates")
+    .addOption(
+      new Option(
+        '--sessions <number>',
+        "server sessions of all databases together; the local HAProxy's write port needs a second bind at 127.0.64.32 with that maxconn",
+      ).env('POOL_SESSIONS'),
+    )
     .option('--set <NAME=VALUE>', 'setting of PgBouncer; may be repeated', collectOption)
     .action(async (flags) => {
       const { runPool } = await import('../run/pool/run-pool.js');

@@ -17,7 +17,6 @@ import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
 import { lostClientsEveryMs } from './jobs/lost-clients.js';
 import { endFormerSessions } from './jobs/managed-proxies/former-sessions.js';
-import { balanceEveryMs } from './jobs/managed-proxies/pool-balancer.js';
 import { proxyUpdatesEveryMs } from './jobs/managed-proxies/proxy-updates.js';
 import { ownFilesEveryMs } from './jobs/own-files.js';
 import { proxyWatchMs } from './jobs/proxy-watch.js';
@@ -449,14 +448,6 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       busyMs: 1000,
       when: () => parts.proxyUpdates.isManaging,
       run: () => endFormerSessions(host.logger),
-    },
-    {
-      name: 'pool-limits',
-      // Clients may be waiting for it while their load starves the worker.
-      isFixed: true,
-      everyMs: balanceEveryMs,
-      run: () => parts.poolBalancer.run(),
-      stop: () => parts.poolBalancer.stop(),
     },
     {
       name: 'checks',

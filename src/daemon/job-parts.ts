@@ -44,7 +44,6 @@ import { ListenWatch } from './jobs/listen-watch.js';
 import { LogicalUpkeep } from './jobs/logical-upkeep.js';
 import { LoginWatch } from './jobs/login-watch.js';
 import { LostClients } from './jobs/lost-clients.js';
-import { PoolBalancer } from './jobs/managed-proxies/pool-balancer.js';
 import { ProxyUpdates } from './jobs/managed-proxies/proxy-updates.js';
 import { OwnFiles } from './jobs/own-files.js';
 import { PasswordWatch } from './jobs/password-watch.js';
@@ -119,7 +118,6 @@ export type JobName =
   | 'lost-clients'
   | 'proxy-updates'
   | 'former-sessions'
-  | 'pool-limits'
   | 'checks'
   | 'rebuild'
   | 'start-failure'
@@ -197,7 +195,6 @@ export interface Parts {
   readonly poolClosing: PoolClosing;
   readonly lostClients: LostClients;
   readonly proxyUpdates: ProxyUpdates;
-  readonly poolBalancer: PoolBalancer;
   readonly checks: CheckWatch;
   readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
@@ -265,20 +262,12 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     outcomes: new OutcomeWatch({ ...common, wake: () => scheduler.resume('outcomes') }),
     lostClients: new LostClients({ ...common, managesHaproxy: () => parts.proxyUpdates.isManaging }),
     pools: new PoolWatch({ ...common, onChange }),
-    poolClosing: new PoolClosing({ ...common, managedPool: () => parts.proxyUpdates.pool }),
+    poolClosing: new PoolClosing(common),
     proxyUpdates: new ProxyUpdates({
       ...common,
       onNewCertificate: () => parts.logins.soon(),
       onChange,
-      onReload: () => {
-        parts.poolBalancer.renewSessions();
-        for (const job of ['former-sessions', 'pool-limits'] as const) scheduler.wake(job, 0);
-      },
-    }),
-    poolBalancer: new PoolBalancer({
-      logger,
-      masterConninfo: () => parts.proxyUpdates.masterConninfo,
-      limits: () => parts.proxyUpdates.pool,
+      onReload: () => scheduler.wake('former-sessions', 0),
     }),
     checks: new CheckWatch({
       ...common,

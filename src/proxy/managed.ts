@@ -19,9 +19,6 @@ export const workerFiles = {
   nodes: join(workerFolder, 'nodes.json'),
 } as const;
 
-/** The pool reaches the write port at this loopback address, where HAProxy limits the number of its sessions. */
-export const poolEntryHost = '127.0.64.32';
-
 /** `settings` are those of a running PgBouncer, or of its file. */
 export const isManagedPool = (settings: ReadonlyMap<string, string>): boolean =>
   settings.get('auth_hba_file') === workerFiles.poolRules;
@@ -45,18 +42,6 @@ export const managerIn = (savedText: string): string | null => installationIn(sa
 export const hasPoolIn = (savedText: string): boolean =>
   Object.hasOwn(installationIn(savedText)?.loaded ?? {}, 'pgbouncer');
 
-/** What the pool's files allow. The worker lowers the settings of the running pool while several databases are busy. */
-export interface PoolLimits {
-  /** Its console, without the password. */
-  readonly console: string;
-  /** The sessions of all databases together. */
-  readonly sessions: number;
-  /** PgBouncer's max_db_connections, default_pool_size and server_lifetime. */
-  readonly perDatabase: number;
-  readonly perRole: number;
-  readonly lifetimeSeconds: number;
-}
-
 /** The worker passes it to `update-proxies` as JSON in this variable, because a conninfo may have a password. */
 export const requestVariable = 'PROXY_UPDATE_OF_PGKEEPER_WORKER';
 
@@ -68,7 +53,7 @@ export interface UpdateRequest {
 
 /** The output of `update-proxies`. `postponed`: it would not be safe now, as during a switchover. */
 export type UpdateResult =
-  | { readonly state: 'current'; readonly changes: readonly string[]; readonly pool: PoolLimits | null }
+  | { readonly state: 'current'; readonly changes: readonly string[] }
   | { readonly state: 'postponed' | 'failed'; readonly why: string };
 
 /** The topic of the finding for a failed update. */

@@ -80,7 +80,7 @@ admin_users = ${poolRole}
 max_prepared_statements = 200
 ; JDBC sends this parameter.
 ignore_startup_parameters = extra_float_digits
-; This fits the usual limit of 1024 open files.
+; Each client needs an open file.
 max_client_conn = 800
 
 auth_type = ${plan.takesMd5 ? 'md5' : 'scram-sha-256'}

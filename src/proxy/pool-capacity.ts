@@ -20,12 +20,7 @@ export async function readCapacity(client: pg.Client, nodes: number): Promise<Ca
   return { maxConnections: max, available: max - reserved - (4 * nodes + 2), databases };
 }
 
-/** Leaves a tenth to the write port. A new cluster keeps room for further databases. */
-export function capPerDatabase({ available, databases }: Capacity, pools: number): number {
-  return Math.max(2, Math.floor((0.9 * available) / Math.max(4, databases.length * pools)));
-}
-
-/** Without a cap, each role that has used a database counts. */
+/** For a pool whose sessions HAProxy does not limit. Without a cap, each role that has used a database counts. */
 export async function maxSessionsOf(login: string, { databases }: Capacity): Promise<number> {
   const settings = await show<{ key: string; value: string }>(login, 'CONFIG');
   const setting = (name: string): number => Number(settings.find(({ key }) => key === name)?.value ?? 0);

@@ -1,7 +1,5 @@
 /** Compares a pgbouncer.ini with the settings of a running PgBouncer. Pure. */
 
-import { isManagedPool } from './managed.js';
-
 /** A row of SHOW CONFIG. */
 export interface ShownSetting {
   readonly key: string;
@@ -38,16 +36,12 @@ export function settingsNeedingRestart(shown: readonly ShownSetting[], ini: stri
   );
 }
 
-/** PgBouncer shows these as they are written. */
-const comparable = /^(auth_(file|hba_file|type)|client_tls_sslmode|max_client_conn)$/;
-/** So it does with these, but the worker changes them in a managed pool, which has a checksum in server_check_query instead. */
-const limits = /^(default_pool_size|max_db_connections)$/;
+/** PgBouncer shows these as they are written. In a managed pool, server_check_query has a checksum of its files. */
+const comparable =
+  /^(auth_(file|hba_file|type)|client_tls_sslmode|max_client_conn|default_pool_size|max_db_connections|server_check_query)$/;
 
 /** False while the PgBouncer still runs with another file. */
 export function hasLoaded(shown: readonly ShownSetting[], ini: string): boolean {
-  const isManaged = isManagedPool(iniSettings(ini));
-  const compared = shown.filter(
-    ({ key }) => comparable.test(key) || (isManaged ? key === 'server_check_query' : limits.test(key)),
-  );
+  const compared = shown.filter(({ key }) => comparable.test(key));
   return compared.length > 0 && differing(compared, ini).length === 0;
 }

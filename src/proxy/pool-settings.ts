@@ -1,6 +1,5 @@
 /** The settings of PgBouncer that an operator may change. Pure. */
 import { wrongUsage } from '../terminal/exit-codes.js';
-import { sessionsPerRole } from './pool-share.js';
 
 /** The pause, the lookup of clients and the required TLS depend on these. */
 const fixedNames = /^(pool_mode|admin_users|listen_\w+|auth_\w+|\w+_tls_(sslmode|\w+_file))$/;
@@ -17,17 +16,8 @@ export function settingLines(texts: readonly string[]): readonly string[] {
   });
 }
 
-export const mildReset = 'server_reset_query=RESET ALL; RESET ROLE';
-export const sessionSettings = ['server_idle_timeout=10', mildReset];
-
 /**
- * A pool of release 0.5.0 goes on without these. Compose and the chart have their own copy. The reset keeps prepared
+ * A pool of release 0.5.0 goes on without this. Compose and the chart have their own copy. The reset keeps prepared
  * statements and session locks, and runs only with server_reset_query_always.
  */
-export function newPoolSettings(capPerDatabase: number): readonly string[] {
-  return [
-    `max_db_connections=${capPerDatabase}`,
-    `default_pool_size=${sessionsPerRole(capPerDatabase)}`,
-    ...sessionSettings,
-  ];
-}
+export const mildReset = 'server_reset_query=RESET ALL; RESET ROLE';

@@ -57,8 +57,8 @@ for (const [release, hasLimits] of [
       }).catch(failWithLogs);
       const pools = JSON.stringify(await db.pods('pool'));
       assert.ok(pools.includes(imageName()));
-      for (const setting of ['max_db_connections', 'server_reset_query'])
-        assert.equal(pools.includes(setting), hasLimits, setting);
+      assert.ok(pools.includes('POOL_SESSIONS'));
+      assert.equal(pools.includes('server_reset_query'), hasLimits);
     });
 
     test('the new pools hide a switchover, and check passes', async (context) => {

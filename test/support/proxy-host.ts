@@ -26,6 +26,7 @@ pid=$(cat "$name.pid" 2>/dev/null)
 # The command line is empty for a moment while HAProxy reloads.
 runs() { [ -n "$pid" ] && grep -q '^State:.[^ZX]' "/proc/$pid/status" 2>/dev/null; }
 dropIns() { cat "/etc/systemd/system/$1.service.d/"*.conf 2>/dev/null; }
+fileLimit() { { echo 1024; sed -n 's/^LimitNOFILE=//p' "$name.loaded" 2>/dev/null; } | tail -1; }
 stop() {
   runs && kill -"$([ "$name" = haproxy ] && echo TERM || echo INT)" "$pid"
   while runs; do sleep 0.05; done
@@ -34,7 +35,7 @@ case $verb in
 show)
   [ "$name" = pgbouncer.socket ] && { echo inactive; exit; }
   [ -e "$name.missing" ] && { echo LoadState=not-found; exit; }
-  echo LoadState=loaded; echo Type=notify
+  echo LoadState=loaded; echo Type=notify; echo LimitNOFILESoft=$(fileLimit)
   echo "ExecStart={ path=$(command -v "$name-13") ; argv[]=$name }"
   [ "$name" = pgbouncer ] && echo User=nobody || grep -s ^User= haproxy.loaded | tail -1
   runs && printf 'ActiveState=active\\nMainPID=%s\\n' "$pid" || printf 'ActiveState=inactive\\nMainPID=0\\n'
@@ -53,7 +54,8 @@ restart)
   start=$(sed -n 's/^ExecStart=//p' "$name.loaded" 2>/dev/null)
   if [ -n "$start" ]; then NOTIFY_SOCKET=/nonexistent exec setsid setpriv --reuid=haproxy --regid=haproxy --clear-groups $start
   elif [ "$name" = haproxy ]; then NOTIFY_SOCKET=/nonexistent exec setsid haproxy-13 -Ws -f /etc/haproxy/haproxy.cfg $(cat /etc/haproxy/options 2>/dev/null)
-  else exec setsid setpriv --reuid=nobody --regid=nogroup --clear-groups pgbouncer-13 /etc/pgbouncer/pgbouncer.ini
+  else ulimit -Sn "$(fileLimit)" 2>/dev/null || ulimit -Sn hard
+    exec setsid setpriv --reuid=nobody --regid=nogroup --clear-groups pgbouncer-13 /etc/pgbouncer/pgbouncer.ini
   fi >> "$name.log" 2>&1 < /dev/null &
   pid=$!; echo $pid > "$name.pid"
   until grep -qE 'process up|Loading success' "$name.log"; do [ -d "/proc/$pid" ] || exit 1; sleep 0.05; done ;;

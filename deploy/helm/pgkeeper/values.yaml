@@ -167,7 +167,10 @@ pooler:
   # A pgkeeper image with PgBouncer 1.22 or later. The default is the nodes' image, so a new one ends the pools'
   # sessions. Name one here to leave them running.
   image: ''
-  # Leaves out the caps of a new pool. Helm does that for the pools of chart 0.5.0 by itself; Argo CD cannot.
+  # The server sessions of each pool. With 0, the pools share most of settings.max_connections, and a change of that
+  # setting replaces them.
+  sessions: 0
+  # With `sessions: 0`, leaves the pools without a limit. A burst can then take all connections of the master.
   plainDefaults: false
   # pgbouncer.ini, such as `default_pool_size: 30`. A change replaces the pools.
   settings: {}

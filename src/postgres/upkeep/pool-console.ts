@@ -2,7 +2,6 @@
 
 import type pg from 'pg';
 import { formatHostPort } from '../../core/formats/conninfo.js';
-import { pollUntil } from '../../poll-until.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oneLine } from '../../text/one-line.js';
 import { discardClient, openClient, queryWithTimeout, withClient } from '../client/connect.js';
@@ -114,29 +113,6 @@ export async function readConsoleSettings(conninfo: string): Promise<ReadonlyMap
 
 /** `mode` is the value of client_tls_sslmode or server_tls_sslmode. */
 export const requiresTlsIn = (mode: string): boolean => /^(require|verify)/.test(mode);
-
-const loginsEndMs = 2000;
-
-/**
- * For RECONNECT, RELOAD and PAUSE. They break off PgBouncer's logins on the server, which counts as a failed login: the
- * next client then gets an error instead of waiting. So this sends the command when no login is under way, if it can.
- */
-export async function sendBetweenLogins(
-  login: string,
-  command: string,
-  timeoutMs = commandTimeoutMs,
-): Promise<void> {
-  await withConsole(login, 'pgkeeper', async (client) => {
-    await pollUntil({ everyMs: 20, timeoutMs: loginsEndMs }, async () => {
-      const { rows } = await queryWithTimeout(client, 'SHOW POOLS', [], commandTimeoutMs);
-      return rows.every(({ sv_login }) => Number(sv_login) === 0);
-    });
-    await queryWithTimeout(client, command, [], timeoutMs);
-  });
-}
-
-/** PgBouncer replaces each session on the server when its transaction ends. Clients stay connected. */
-export const renewPoolSessions = (login: string): Promise<void> => sendBetweenLogins(login, 'RECONNECT');
 
 /** Names the oldest transactions that this PgBouncer's clients have open on the server `master`, or returns ''. */
 export async function oldTransactions(conninfo: string, master: string, minAgeMs: number): Promise<string> {

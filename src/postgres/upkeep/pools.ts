@@ -10,6 +10,7 @@ import type { Emit, Pools } from '../../ports.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { classifyFailure } from '../client/failure.js';
+import { sendBetweenLogins } from './between-logins.js';
 import { closureCause } from './pool-closure.js';
 import {
   commandTimeoutMs,
@@ -181,10 +182,12 @@ export class PgBouncerPools implements Pools {
     conninfo: string,
     timeoutMs: number,
   ): Promise<{ readonly problem: string | null; readonly mayBePaused: boolean }> {
-    const isClosed =
-      isOwnPool(conninfo) && (await closureCause(withPoolPassword(conninfo, this.#password))) !== null;
+    const login = withPoolPassword(conninfo, this.#password);
+    const isClosed = isOwnPool(conninfo) && (await closureCause(login)) !== null;
     try {
-      await this.#command(conninfo, 'PAUSE', isClosed ? Math.min(timeoutMs, closedPauseMs) : timeoutMs);
+      if (isOwnPool(conninfo) && !isClosed)
+        await sendBetweenLogins(login, 'PAUSE', { applicationName: this.#name, timeoutMs });
+      else await this.#command(conninfo, 'PAUSE', isClosed ? Math.min(timeoutMs, closedPauseMs) : timeoutMs);
       return { problem: null, mayBePaused: true };
     } catch (error) {
       const isLate = classifyFailure(error).kind === 'timeout';

@@ -30,9 +30,14 @@ function serviceOf(name: ProxyService['name'], title: string, configFile: string
 export const haproxyService = serviceOf('haproxy', 'HAProxy', '/etc/haproxy/haproxy.cfg');
 export const poolService = serviceOf('pgbouncer', 'PgBouncer', '/etc/pgbouncer/pgbouncer.ini');
 
+/** The drop-ins before 0.10.0 lack these lines. The number is systemd's usual hard limit. */
+export const poolFileLimit = `# PgBouncer needs a file for each client and each session, and never raises its limit.
+LimitNOFILE=524288
+`;
+
 const poolLines = `# A stop waits for open transactions, and admits no client meanwhile.
 TimeoutStopSec=10
-`;
+${poolFileLimit}`;
 
 /** How the unit starts an HAProxy whose file the worker writes. */
 export interface ManagedStart {

@@ -2,6 +2,7 @@
 
 import { join, resolve } from 'node:path';
 import { type PoolTls, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
+import { limitLines, poolEntryHost } from '../../proxy/pool-limits.js';
 import { settingLines } from '../../proxy/pool-settings.js';
 import { parseListenAddress } from '../../settings/http.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
@@ -15,6 +16,7 @@ export interface PoolFlags {
   readonly tlsKey?: string;
   readonly serverCaFile?: string;
   readonly requireTls?: boolean;
+  readonly sessions?: string;
   readonly set?: readonly string[];
 }
 
@@ -42,20 +44,31 @@ export function listenerOf(flags: PoolFlags): Peer {
   return { host: listen.host ?? '*', port: listen.port };
 }
 
+/** Null if HAProxy does not limit the pool's sessions. */
+function sessionsOf({ sessions }: PoolFlags): number | null {
+  if (sessions === undefined) return null;
+  if (!/^[1-9]\d*$/.test(sessions) || Number(sessions) < 2)
+    throw wrongUsage(`--sessions or POOL_SESSIONS is "${sessions}": give a whole number, 2 or more`);
+  return Number(sessions);
+}
+
 /** In pgbouncer.ini, the last line for a name counts. */
 export function formatIni(flags: PoolFlags, folder: string): string {
   const [target, ...more] = parsePeers(flags.target, '--target');
   if (target === undefined || more.length > 0)
     throw wrongUsage("--target takes one address: HAProxy's write port");
+  const sessions = sessionsOf(flags);
   const ini = pgbouncerIni({
     heading: ['Written by "pgkeeper run-pool" at each start.'],
     listen: listenerOf(flags),
     target,
+    ...(sessions !== null && { entryHost: poolEntryHost }),
     database: 'postgres',
     userlistFile: userlistIn(folder),
     takesMd5: false,
     tls: tlsOf(flags),
     failoverMs,
   });
-  return [ini, '\n', ...settingLines(flags.set ?? [])].join('');
+  const limits = sessions === null ? '' : limitLines(sessions, failoverMs);
+  return [ini, '\n', limits, ...settingLines(flags.set ?? [])].join('');
 }

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { poolConsole } from '../../postgres/upkeep/pool-login.js';
+import { openFileLimitOf } from '../../process/open-files.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { isWildcard } from '../../process/tcp-sockets.js';
 import {
@@ -14,6 +15,8 @@ import {
   passwordInUserlist,
   tooOldPgBouncer,
 } from '../../proxy/pgbouncer-ini.js';
+import { openFilesFor } from '../../proxy/pool-limits.js';
+import { iniSettings } from '../../proxy/pool-reload.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { passwordInFile } from '../../terminal/given-password.js';
 import { messageOf } from '../../text/error-text.js';
@@ -37,12 +40,29 @@ function requirePgBouncer(): void {
     ]);
 }
 
+/**
+ * Node.js raises its own limit of open files as far as it can, and PgBouncer inherits that. If it is still too low, the
+ * surplus clients get an error. They would otherwise make all clients hang, and a refusal to start would serve none.
+ */
+function withinOpenFiles(ini: string): string {
+  const settings = iniSettings(ini);
+  const needed = openFilesFor(settings);
+  const limit = openFileLimitOf(process.pid)?.soft ?? needed;
+  if (limit >= needed) return ini;
+  const clients = Number(settings.get('max_client_conn')) - (needed - limit);
+  const fact = `PgBouncer needs ${needed} open files for its clients and sessions, but may open only ${limit}`;
+  const fix = "Raise the container's limit nofile (ulimit -n).";
+  if (!(clients > 0)) throw refused(fact, [fix]);
+  console.error(`pgkeeper: ${fact}, so the pool takes only ${clients} clients. ${fix}`);
+  return `${ini}max_client_conn = ${clients}\n`;
+}
+
 export async function runPool(flags: PoolFlags): Promise<ExitCode> {
   const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-pool-'));
   const ended = new AbortController();
   try {
     const ini = join(folder, 'pgbouncer.ini');
-    writeFileSync(ini, formatIni(flags, folder));
+    writeFileSync(ini, withinOpenFiles(formatIni(flags, folder)));
     requirePgBouncer();
     if (process.getuid?.() === 0)
       throw refused('PgBouncer does not run as root; start the pool as another user');

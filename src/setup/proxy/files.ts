@@ -15,15 +15,24 @@ import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { proxyMark } from '../../process/systemd/proxy-units.js';
 import { requiresTls, takesMd5 } from '../../proxy/client-rules.js';
 import { haproxyCfg } from '../../proxy/haproxy-cfg.js';
-import { poolEntryHost, savedFileName, workerFiles } from '../../proxy/managed.js';
+import { savedFileName, workerFiles } from '../../proxy/managed.js';
 import { formatUserlist, type PoolTls, passwordInUserlist, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
-import { capPerDatabase } from '../../proxy/pool-capacity.js';
-import { mildReset, newPoolSettings, sessionSettings, settingLines } from '../../proxy/pool-settings.js';
+import {
+  entryHostFor,
+  entryLine,
+  limitLines,
+  openFilesFor,
+  poolEntryHost,
+  sessionsFor,
+  sessionsPerPool,
+} from '../../proxy/pool-limits.js';
+import { iniSettings } from '../../proxy/pool-reload.js';
+import { mildReset, settingLines } from '../../proxy/pool-settings.js';
 import { splitConsoles } from '../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Inspection } from './inspect.js';
-import { includeLine, type ManagedFiles, managedFiles } from './managed/worker-files.js';
+import { includeLine, type ManagedFiles, managedFiles, withIncluded } from './managed/worker-files.js';
 import type { ProxyRequest } from './options.js';
 import { formatSaved, type Saved } from './saved-options.js';
 
@@ -38,6 +47,8 @@ export interface Written {
     readonly password: string;
     readonly tls: PoolTls | null;
     readonly user: Account | null;
+    /** The files that PgBouncer must be able to open. */
+    readonly openFiles: number;
   } | null;
 }
 
@@ -86,9 +97,18 @@ export function planFiles(
           serverCa: found.serverCa ?? '',
         });
   const heading = [managed === null ? writtenBy : `${proxyMark}. Run it with --install to change an option.`];
+  const entryHost = managed === null ? entryHostFor(bind) : poolEntryHost;
+  const sessions = sessionsFor(
+    sessionsPerPool(found.capacity, poolCountOf(request, found, saved)),
+    iniSettings(`[pgbouncer]\n${request.poolLines.join('')}`),
+  );
+  const lines = [
+    ...(poolPort === null ? [] : [entryLine(entryHost, writePort, sessions)]),
+    ...(request.lines ?? []),
+  ];
   const cfg =
     managed?.texts.get(workerFiles.haproxy) ??
-    haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs, dnsNames });
+    haproxyCfg({ ...request, bind: bind ?? '', heading, nodes, failoverMs, dnsNames, lines });
   const contents = new Map([['haproxy.cfg', cfg]]);
   let pool: Written['pool'] = null;
   if (poolPort !== null) {
@@ -106,15 +126,18 @@ export function planFiles(
         heading,
         listen: { host: bind ?? '*', port: poolPort },
         target: { host: bind ?? '127.0.0.1', port: writePort },
-        ...(managed && { entryHost: poolEntryHost }),
+        entryHost,
         database: facts.database,
         userlistFile,
         takesMd5: takesMd5(facts),
         tls,
         failoverMs,
-      }) + furtherPoolLines(request, found, saved),
+      }) +
+        (managed === null ? `\n${limitLines(sessions, failoverMs)}` : '') +
+        furtherPoolLines(request, saved),
     );
-    pool = { password, tls, user: owner };
+    const openFiles = openFilesFor(iniSettings(withIncluded(contents.get('pgbouncer.ini') ?? '', managed)));
+    pool = { password, tls, user: owner, openFiles };
   }
   const files = [...contents].map(([name, text]) => ({
     name,
@@ -185,20 +208,18 @@ export function poolCountOf(
   const otherPools = splitConsoles(consoles)
     .map(formatHostPort)
     .filter((place) => place !== `${poolHost}:${poolPort}` && !installation?.pools.includes(place));
-  // With --install, the first host leaves room for the pools of the other nodes.
-  const expected = installation === null ? 1 : nodes.filter(({ isReplica }) => !isReplica).length;
+  // The first pool leaves room for one on each of the other nodes.
+  const expected = nodes.filter(({ isReplica }) => !isReplica).length;
   return Math.max(expected, new Set(otherPools).size + 1);
 }
 
 /** In pgbouncer.ini, the last line for a name counts. */
-function furtherPoolLines(request: ProxyRequest, found: Inspection, saved: Saved): string {
+function furtherPoolLines(request: ProxyRequest, saved: Saved): string {
   const { poolLines } = request;
   const isManaged = saved.installation?.managedBy !== undefined;
   // PgBouncer's own reset would free session locks.
   const resets = poolLines.some((line) => line.startsWith('server_reset_query_always'));
-  const cap = capPerDatabase(found.capacity, poolCountOf(request, found, saved));
-  const usual = isManaged ? sessionSettings : newPoolSettings(cap);
-  const lines = [...settingLines(saved.isOldPool ? (resets ? [mildReset] : []) : usual), ...poolLines];
+  const lines = [...settingLines(saved.isOldPool && !resets ? [] : [mildReset]), ...poolLines];
   const included = isManaged
     ? `\n; The worker keeps this file current. Its lines replace those above.\n${includeLine}`
     : '';

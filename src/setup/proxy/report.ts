@@ -45,6 +45,8 @@ interface Result {
 }
 
 const versionMs = 5000;
+/** Of a shell, and of the unit of PgBouncer's package. */
+const usualOpenFiles = 1024;
 
 function warningsOf({ request, found, outcome, written: { pool, copies } }: Result): readonly Item[] {
   const texts = copies.map(
@@ -78,6 +80,10 @@ function warningsOf({ request, found, outcome, written: { pool, copies } }: Resu
       texts.push(
         `this host has PgBouncer ${old}, which does not start with these files: prepared statements need ${oldestPgBouncer} or newer, as in Debian 13 and the PostgreSQL project's packages`,
       );
+    if (pool.openFiles > usualOpenFiles)
+      texts.push(
+        `PgBouncer needs ${pool.openFiles} open files for its clients and sessions, and hangs if it may open fewer; unless --install sets up its service, give that LimitNOFILE=${pool.openFiles} with: systemctl edit pgbouncer`,
+      );
     const userlist = join(request.folder, 'userlist.txt');
     if (found.isHere && pool.user !== null && !succeedsAs(pool.user, 'test', ['-r', userlist]))
       texts.push(
@@ -110,7 +116,8 @@ function commandsOf({
     `install -b -m 644 ${cfg} /etc/haproxy/haproxy.cfg && systemctl reload-or-restart haproxy`,
   ];
   if (pool !== null) {
-    start.push(`pgbouncer ${pool.user === null ? '' : `-u ${pool.user.name} `}${ini}`);
+    const limit = pool.openFiles > usualOpenFiles ? `prlimit --nofile=${pool.openFiles} ` : '';
+    start.push(`${limit}pgbouncer ${pool.user === null ? '' : `-u ${pool.user.name} `}${ini}`);
     install.push(`install -b -m 644 ${ini} /etc/pgbouncer/pgbouncer.ini && systemctl restart pgbouncer`);
   }
   // Another host may have no pgkeeper.

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { newPoolSettings } from '../../../src/proxy/pool-settings.js';
+import { entryLine, poolEntryHost, sessionsPerPool } from '../../../src/proxy/pool-limits.js';
+import { mildReset } from '../../../src/proxy/pool-settings.js';
 import { misspeltVariables } from '../../../src/settings/misspellings.js';
 import {
   chart,
@@ -258,8 +259,30 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       assert.deepEqual(rulesIn(text), rulesIn(shippedConfig('haproxy.cfg')));
       assert.match(text, / \/primary\S+&permit=1&wait=%\[var\(proc.wait\)\]$/m);
     }
-    for (const setting of newPoolSettings(20))
-      assert.ok(shippedConfig('container/pool').includes(setting), setting);
+    assert.ok(shippedConfig('container/pool').includes(mildReset));
+  });
+
+  test('the pools of Compose and of the chart get the same share of max_connections as those of hosts', () => {
+    const entryAt = (port: number) =>
+      entryLine(poolEntryHost, port, 7).replace('write: ', '').replace(' 7 ', ` "\${POOL_SESSIONS}" `);
+    assert.ok(shippedConfig('container/haproxy.cfg').includes(entryAt(5432)));
+    assert.ok(
+      shippedConfig('container/pool').includes(`SESSIONS:-${sessionsPerPool({ available: 83 }, 1)}}`),
+    );
+    const sessionsWith = (values: string) => {
+      const rendered = new RenderedChart('pooler: {enabled: true}\n', ['--set', values]);
+      assert.ok(rendered.file('haproxy.cfg').includes(entryAt(5000)));
+      const text = JSON.stringify(rendered.manifest('StatefulSet', '-pool'));
+      return [...text.matchAll(/"POOL_SESSIONS","value":"(\d+)"/g)].map(([, count]) => Number(count));
+    };
+    for (const [values, sessions] of [
+      ['pooler.replicas=2', sessionsPerPool({ available: 83 }, 2)],
+      ['pooler.replicas=3,replicas=5,settings.max_connections=500', sessionsPerPool({ available: 475 }, 3)],
+      ['proxy.maxConnections=20', 18],
+      ['pooler.sessions=50', 50],
+    ] as const)
+      assert.deepEqual(sessionsWith(values), [sessions, sessions], values);
+    assert.deepEqual(sessionsWith('pooler.plainDefaults=true'), []);
   });
 
   test('a pinned pool does not change with the nodes, has its own address, and gets no other password', () => {
@@ -270,9 +293,9 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(new RenderedChart(values, ['--set', changes]).manifest('StatefulSet', '-pool'), pools);
     assert.match(JSON.stringify(pools), /"passwords"/);
     assert.match(JSON.stringify(pools), /"items":\[\{"key":"pool-password","path":"password"\}\]/);
-    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-6), [
+    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-3), [
       '--require-tls',
-      ...newPoolSettings(20).map((one) => `--set=${one}`),
+      `--set=${mildReset}`,
       '--set=max_client_conn=1000000',
     ]);
     const variables = rendered.variables('postgres');

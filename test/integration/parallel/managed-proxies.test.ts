@@ -5,9 +5,11 @@ import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
+import { readConsoleSettings, withConsole } from '../../../src/postgres/upkeep/pool-console.js';
 import { managedProxyFolder } from '../../../src/process/systemd/proxy-units.js';
 import { childrenOf } from '../../../src/process/tcp-sockets.js';
 import { workerFiles } from '../../../src/proxy/managed.js';
+import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import { makeTestFolder, type TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
@@ -146,40 +148,69 @@ describe('managed proxies', {
     assert.doesNotMatch(await run(0, ['check']), /manual|pool size/);
   });
 
-  cluster.step('one busy database keeps its share, and all together stay within the limit', async () => {
-    const limit = Number(/maxconn (\d+) backlog/.exec(host.read(workerFiles.haproxy) ?? '')?.[1]);
-    const databases = Array.from({ length: limit + 3 }, (_, i) => `d${i}`);
-    for (const name of databases) await master.server.query(`create database ${name}`);
-    const busy = (database: string, count: number) => Array.from({ length: count }, () => ({ database }));
-    await withoutErrors(busy('d0', 8), 'select pg_sleep(0.2)', async () => {
-      await until('the busy database has its sessions', async () => (await sessionsIn('^d0$')) > 2);
-      assert.doesNotMatch(await run(0, ['check']), /pool size/);
-      let most = 0;
-      await withoutErrors(
-        databases.flatMap((name) => busy(name, 2)),
-        'select pg_sleep(0.2)',
-        async () => {
-          const served = new Set<string>();
-          await until(
-            'every database has had a session',
-            async () => {
-              const rows = await master.server.query<{ datname: string }>(
-                "select datname from pg_stat_activity where usename = 'app' and state = 'active'",
-              );
-              most = Math.max(most, rows.length);
-              for (const { datname } of rows) served.add(datname);
-              return served.size === databases.length;
-            },
-            minuteMs,
-            50,
-          );
-          assert.match(await run(0, ['check']), /databases are in use/);
-        },
-      );
-      assert.ok(most <= limit, `${most} sessions, with a limit of ${limit}`);
+  cluster.step(
+    'one busy database gets nearly all sessions, and all together stay within the limit',
+    async () => {
+      const limit = Number(/maxconn (\d+) backlog/.exec(host.read(workerFiles.haproxy) ?? '')?.[1]);
+      const databases = Array.from({ length: limit + 3 }, (_, i) => `d${i}`);
+      for (const name of databases) await master.server.query(`create database ${name}`);
+      const busy = (database: string, count: number) => Array.from({ length: count }, () => ({ database }));
+      await withoutErrors(busy('d0', limit), 'select pg_sleep(0.2)', async () => {
+        await until(
+          'the busy database has its sessions',
+          async () => (await sessionsIn('^d0$')) >= limit - 2,
+        );
+        assert.doesNotMatch(await run(0, ['check']), /pool size/);
+        let most = 0;
+        await withoutErrors(
+          databases.flatMap((name) => busy(name, 2)),
+          'select pg_sleep(0.2)',
+          async () => {
+            const served = new Set<string>();
+            await until(
+              'every database has had a session',
+              async () => {
+                const rows = await master.server.query<{ datname: string }>(
+                  "select datname from pg_stat_activity where usename = 'app' and state = 'active'",
+                );
+                most = Math.max(most, rows.length);
+                for (const { datname } of rows) served.add(datname);
+                return served.size === databases.length;
+              },
+              minuteMs,
+              50,
+            );
+            assert.match(await run(0, ['check']), /databases are in use/);
+          },
+        );
+        assert.ok(most <= limit, `${most} sessions, with a limit of ${limit}`);
+      });
+      assert.doesNotMatch(local.worker.log(), /closed the pool/);
+      for (const name of databases) await master.server.query(`drop database ${name} with (force)`);
+    },
+  );
+
+  cluster.step('a pool that a worker of 0.9.0 has left with one session gets its limits back', async () => {
+    const password = passwordInUserlist(host.read('/etc/pgkeeper-proxy/userlist.txt') ?? '');
+    const login = `host=${local.server.host} port=${ports.pool} user=pgkeeper_pool dbname=pgbouncer password=${password}`;
+    const limits = async () => {
+      const settings = await readConsoleSettings(login);
+      return ['default_pool_size', 'max_db_connections', 'server_lifetime'].map((name) => settings.get(name));
+    };
+    const usual = await limits();
+    await local.worker.stop();
+    const kept = host.read(workerFiles.poolSettings)?.match(/^(auth|\w+_tls)_.*\n/gm) ?? [];
+    host.write(workerFiles.poolSettings, `${kept.join('')}max_db_connections = 6\ndefault_pool_size = 4\n`);
+    await withConsole(login, 'test', async (client) => {
+      await client.query('RELOAD');
+      for (const name of ['default_pool_size', 'max_db_connections', 'server_lifetime'])
+        await client.query(`SET ${name} = 1`);
     });
-    assert.doesNotMatch(local.worker.log(), /closed the pool/);
-    for (const name of databases) await master.server.query(`drop database ${name} with (force)`);
+    assert.deepEqual(await limits(), ['1', '1', '1']);
+    local.worker.start();
+    await until('the limits are back', async () => (await limits()).join() === usual.join(), minuteMs, 500);
+    assert.deepEqual(usual.slice(1), ['0', '10']);
+    await cluster.untilSettled('n1');
   });
 
   cluster.step('the pool asks for TLS exactly where the client rules do', async () => {

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createServer, Socket } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import pg from 'pg';
 import { storeRules } from '../../../src/postgres/registry/hba.js';
-import { haproxyService, poolService } from '../../../src/process/systemd/proxy-units.js';
+import { haproxyService, poolFileLimit, poolService } from '../../../src/process/systemd/proxy-units.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
@@ -177,7 +177,7 @@ describe('proxy-config --install', {
       const result = JSON.parse(out);
       assert.deepEqual(
         [result.services, result.pool_registered],
-        [{ haproxy: 'none', pgbouncer: 'restart' }, true],
+        [{ haproxy: 'reload', pgbouncer: 'restart' }, true],
       );
       assert.deepEqual(await registered(), [String(ports.pool)]);
       for (const name of ['haproxy', 'pgbouncer'])
@@ -223,6 +223,43 @@ describe('proxy-config --install', {
     const client = await connect(ports.pool);
     await assertOnMaster(client).finally(() => client.end());
   });
+
+  cluster.step(
+    'a pool of 0.9.0 gets the files for more clients without a restart, or a refusal',
+    async () => {
+      const override = '/etc/systemd/system/pgbouncer.service.d/override.conf';
+      host.write(override, '[Service]\nLimitNOFILE=1024\n');
+      await fails(
+        4,
+        /needs \d+ open files.*LimitNOFILE=1024.*systemctl edit/s,
+        '--set',
+        'max_client_conn=1200',
+      );
+      rmSync(host.inside(override));
+      await install(['--set', 'max_client_conn=1200']);
+
+      // Release 0.9.0 has left the unit and the process with 1024 files.
+      const pid = host.pidOf('pgbouncer');
+      host.write(poolService.dropIn, host.read(poolService.dropIn)?.replace(poolFileLimit, '') ?? '');
+      host.systemctl('daemon-reload');
+      const { uid, gid } = statSync(`/proc/${pid}`);
+      execFileSync('prlimit', [`--pid=${pid}`, '--nofile=1024:'], { uid, gid });
+      const check = async () => (await run(0, ['check'])).out.replace(/\s+/g, ' ');
+      assert.match(await check(), /needs \d+ open files.*only 1024.*proxy-config --install/);
+      assert.equal((await install()).services.pgbouncer, 'none');
+      assert.doesNotMatch(await check(), /open files/);
+
+      const sockets = Array.from({ length: 1100 }, () => new Socket().on('error', () => undefined));
+      try {
+        for (const socket of sockets) await once(socket.connect(ports.pool, master.server.host), 'connect');
+        const client = await connect(ports.pool);
+        await assertOnMaster(client).finally(() => client.end());
+      } finally {
+        for (const socket of sockets) socket.destroy();
+      }
+      assert.equal(host.pidOf('pgbouncer'), pid);
+    },
+  );
 
   cluster.step('a reload that HAProxy has not carried out is no success', async () => {
     host.mark('haproxy', 'deaf');

@@ -7,8 +7,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { readConsoleSettings } from '../../../src/postgres/upkeep/pool-console.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
+import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
@@ -109,7 +111,7 @@ describe('the second day of a proxy', {
     );
   });
 
-  cluster.step('the files of 0.5.0 work, and their pool keeps its settings', async () => {
+  cluster.step('the files of 0.5.0 work, and their pool gets limits', async () => {
     const [release, old] = [ReleasedProgram.build('0.5.0'), await ConfiguredProxy.create()];
     const args = ['proxy-config', '--out', old.folder, '-d', master.server.conninfo()];
     const ports = (['write', 'read', 'pool'] as const).map((one) => `--${one}-port=${old[one].port}`);
@@ -119,10 +121,8 @@ describe('the second day of a proxy', {
       await (await old.connect()).end();
       await succeed(...args);
       await succeed(...args);
-      assert.doesNotMatch(
-        fileOf('pgbouncer.ini', old),
-        /max_db_connections|default_pool_size|server_idle|server_reset/,
-      );
+      assert.doesNotMatch(fileOf('pgbouncer.ini', old), /server_reset/);
+      assert.match(fileOf('haproxy.cfg', old), /maxconn \d+ backlog/);
       assert.ok(fileOf('haproxy.cfg', old).includes(`bind ${host}:${old.read.port}`));
     } finally {
       old.remove();
@@ -156,17 +156,56 @@ describe('the second day of a proxy', {
   cluster.step('check names caps that are too high; with new ones, a burst locks nobody out', async () => {
     const databases = ['a', 'b', 'c', 'd', 'e'];
     for (const name of databases) await master.server.query(`create database ${name}`);
-    assert.match(await succeed('check'), /may open 108 sessions in 6 databases.*max_db_connections=12/);
-    await repeat();
-    await restartPool();
-    await Promise.all(
-      databases.flatMap((name) => Array.from({ length: 25 }, () => pooled('select pg_sleep(1)', name))),
-    );
+    const restartWith = async (...options: readonly string[]) => {
+      await repeat(...options);
+      await Promise.all([restartHaproxy(), restartPool()]);
+    };
+    await restartWith('--set', 'default_pool_size=100');
+    assert.match(await succeed('check'), /may open 102 sessions.*leaves them 83.*--unset/);
+    await restartWith('--unset', 'default_pool_size');
+    assert.doesNotMatch(await succeed('check'), /may open/);
     const count = async () =>
-      (await master.server.query(`select from pg_stat_activity where usename = 'app'`)).length;
-    assert.ok((await count()) <= 60);
-    await until('the idle sessions are closed', async () => (await count()) === 0);
+      (await master.server.query(`select from pg_stat_activity where usename = 'app' and state = 'active'`))
+        .length;
+    let [most, isOver] = [0, false];
+    const burst = Promise.all(
+      databases.flatMap((name) => Array.from({ length: 25 }, () => pooled('select pg_sleep(0.5)', name))),
+    ).finally(() => {
+      isOver = true;
+    });
+    while (!isOver) most = Math.max(most, await delay(50).then(count));
+    await burst;
+    assert.equal(most, 23);
+    await until(
+      'the idle sessions are closed',
+      async () =>
+        (await master.server.query(`select from pg_stat_activity where usename = 'app'`)).length === 0,
+    );
   });
+
+  cluster.step(
+    'a command that is killed while it empties the queue leaves the limits as they were',
+    async () => {
+      const password = passwordInUserlist(fileOf('userlist.txt'));
+      const login = `host=${host} port=${proxy.pool.port} user=pgkeeper_pool dbname=pgbouncer password=${password}`;
+      const size = async () => (await readConsoleSettings(login)).get('default_pool_size');
+      const clients = await Promise.all(
+        Array.from({ length: 24 }, (_, i) => proxy.connect('app', { database: i % 2 ? 'a' : 'b' })),
+      );
+      const begun = clients.map((client) => client.query('begin').catch(() => undefined));
+      const args = [program, 'proxy-config', '--renew-pools', '-d', master.server.conninfo()];
+      const command = spawn(process.execPath, args, { stdio: 'ignore' });
+      try {
+        await until('the limit is lowered', async () => (await size()) === '1', 30_000, 20);
+        command.kill('SIGKILL');
+        await until('the limit is back', async () => (await size()) === '21');
+        assert.doesNotMatch(master.worker.log(), /limits lowered/);
+      } finally {
+        command.kill('SIGKILL');
+        await Promise.all([...clients.map((client) => client.end()), ...begun]);
+      }
+    },
+  );
 
   cluster.step('--renew-pools ends the stale plans after a migration', async () => {
     const read = () => pooled({ name: 'read', text: 'select * from orders' });

@@ -27,7 +27,7 @@ describe('client rules and a pool in containers', {
   const cluster = new RunCluster();
   let node: RunNode;
   let pool: ChildProcess | null = null;
-  let [port, passwordFile] = [0, ''];
+  let [port, passwordFile, log] = [0, '', ''];
 
   const stopPool = async (): Promise<void> => {
     if (pool?.kill('SIGTERM')) await once(pool, 'exit');
@@ -39,7 +39,7 @@ describe('client rules and a pool in containers', {
       (client) => client.query(sql),
     );
   /** A new PgBouncer has no session that could hide a missing rule. */
-  const assertNewLogin = async (): Promise<void> => {
+  const startPool = async (openFiles: string, ...more: readonly string[]): Promise<void> => {
     await stopPool();
     const { uid, gid } = statSync(node.server.data);
     const args = ['--target', node.address, '--listen', `${host}:${port}`, '--password-file', passwordFile];
@@ -47,10 +47,15 @@ describe('client rules and a pool in containers', {
       PATH: `${cluster.folder}:${process.env['PATH']}`,
       TMPDIR: dirname(node.server.data),
     });
-    pool = spawn(process.execPath, [program, 'run-pool', ...args], { uid, gid, env, stdio: 'ignore' });
+    const command = [`--nofile=${openFiles}`, process.execPath, program, 'run-pool', ...args, ...more];
+    pool = spawn('prlimit', command, { uid, gid, env, stdio: ['ignore', 'ignore', 'pipe'] });
+    pool.stderr?.on('data', (chunk: Buffer) => {
+      log += chunk.toString();
+    });
     await until('the pool listens', () => logIn('pgkeeper_pool', 'pgbouncer', 'SHOW VERSION'));
     await logIn('app', 'postgres', 'select');
   };
+  const assertNewLogin = (): Promise<void> => startPool('1024:');
   const untilListed = (wanted: boolean): Promise<unknown> =>
     until('the list of pools follows', async () => {
       const [row] = await node.sql(`select current_setting('pg_keeper.pgbouncer') <> '' as listed`);
@@ -85,6 +90,18 @@ describe('client rules and a pool in containers', {
   });
 
   cluster.step('a reject rule of --hba-file keeps the login', assertNewLogin);
+
+  cluster.step(
+    'the pool takes as many clients as it can open files for, and says if those are fewer',
+    async () => {
+      await startPool('1024:4096', '--set', 'max_client_conn=3000');
+      assert.match(log, /descriptor limit: 4096 .*max_client_conn: 3000/);
+      assert.doesNotMatch(log, /takes only/);
+      await startPool('1024:2048', '--set', 'max_client_conn=3000');
+      assert.match(log, /needs 3100 open files.*only 2048, so the pool takes only 1948 clients/);
+      assert.match(log, /descriptor limit: 2048 .*max_client_conn: 1948/);
+    },
+  );
 
   test("the chart's readiness probe fails while the pool is closed", { skip: whyNoHelm() }, async () => {
     const { readinessProbe } = new RenderedChart('pooler: {enabled: true}').container('pgbouncer');

@@ -61,7 +61,6 @@ describe('closing a broken pool', { skip: whyMissing('haproxy', 'pgbouncer-13') 
   const newJob = (listed = [first, second]): PoolClosing =>
     new PoolClosing({
       nodeName: 'n1',
-      managedPool: () => null,
       logger: { warn: (text: string) => log.push(text), info: (text: string) => log.push(text) },
       warnings: { warn: (_, text = '') => void log.push(text), clear: () => false },
       worker: {

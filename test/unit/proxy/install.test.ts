@@ -13,6 +13,7 @@ import {
   poolService,
   proxyDropIn,
 } from '../../../src/process/systemd/proxy-units.js';
+import { entryHostFor, sessionLimitIn } from '../../../src/proxy/pool-limits.js';
 import { hasLoaded, iniSettings, settingsNeedingRestart } from '../../../src/proxy/pool-reload.js';
 import { planFiles } from '../../../src/setup/proxy/files.js';
 import type { Inspection } from '../../../src/setup/proxy/inspect.js';
@@ -50,7 +51,11 @@ test('the first pool of --install leaves room for one on each node', () => {
     checkInterval: '100ms',
     timeout: '1s',
   });
-  const capWith = (saved: Saved, pools: readonly number[]): string | undefined => {
+  const capWith = (
+    saved: Saved,
+    pools: readonly number[],
+    poolLines: readonly string[] = [],
+  ): number | null => {
     const found = {
       nodes: [1, 2, 3].map((n) => ({
         name: `n${n}`,
@@ -63,15 +68,22 @@ test('the first pool of --install leaves room for one on each node', () => {
       consoles: pools.map((n) => `host=10.0.0.${n} port=6432 user=pgkeeper_pool`).join('; '),
       poolHost: '10.0.0.1',
     } as unknown as Inspection;
-    return iniSettings(planFiles(request, found, saved, null).contents.get('pgbouncer.ini') ?? '').get(
-      'max_db_connections',
-    );
+    const { contents } = planFiles({ ...request, poolLines }, found, saved, null);
+    const ini = contents.get('pgbouncer.ini') ?? '';
+    const sessions = sessionLimitIn(iniSettings(ini));
+    const entry = /^\* = host=(127\.\S+) port=(\d+)/m.exec(ini)?.slice(1).join(':');
+    assert.ok(contents.get('haproxy.cfg')?.includes(`bind ${entry} maxconn ${sessions} `));
+    return sessions;
   };
   assert.deepEqual(
     [[], [1, 2, 3], [2, 3, 4]].map((pools) => capWith(installed(true), pools)),
-    ['12', '12', '9'],
+    [23, 23, 17],
   );
-  assert.equal(capWith(fresh, []), '18');
+  assert.equal(capWith(fresh, []), 23);
+  assert.equal(capWith({ ...fresh, isOldPool: true }, []), 23);
+  assert.equal(capWith(fresh, [], ['default_pool_size = 40\n']), 42);
+  assert.equal(capWith(fresh, [], ['max_db_connections = 12\n']), 23);
+  assert.notEqual(entryHostFor('10.0.0.1'), entryHostFor('10.0.0.2'));
 });
 
 test('a unit is read from systemctl show, and refused if it is missing, masked or changed', () => {
@@ -86,6 +98,7 @@ test('a unit is read from systemctl show, and refused if it is missing, masked o
       User: 'postgres',
       Type: 'notify',
       Restart: 'no',
+      LimitNOFILESoft: '1024',
       ...changes,
     })
       .map((entry) => entry.join('='))
@@ -99,6 +112,7 @@ test('a unit is read from systemctl show, and refused if it is missing, masked o
     isStale: false,
     user: 'postgres',
     pidFile: null,
+    openFileLimit: 1024,
   });
   assert.equal(parseUnit(poolService, shown({ ActiveState: 'activating' })).pid, null);
   assert.equal(parseUnit(poolService, shown({ UnitFileState: 'enabled-runtime' })).isEnabled, false);

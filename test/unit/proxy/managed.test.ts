@@ -1,40 +1,11 @@
-/** The decisions for managed proxies: the databases' shares, TLS, old sessions, and what root takes from the master. */
+/** The decisions for managed proxies: TLS, old sessions, and what root takes from the master. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
 import { parseProcesses, sessionsToEnd } from '../../../src/proxy/haproxy-control.js';
 import { poolAccessOf } from '../../../src/proxy/pool-access.js';
-import { demandsOf, sessionsPerPool, shareOf } from '../../../src/proxy/pool-share.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
 import { parseHostSetup } from '../../../src/settings/host-setup.js';
 import { takenOptions } from '../../../src/setup/proxy/master-options.js';
-
-const limits = { console: '', sessions: 23, perDatabase: 12, perRole: 9, lifetimeSeconds: 3600 };
-
-test('the pools together leave room, and only busy databases lower the limit', () => {
-  assert.equal(sessionsPerPool({ available: 83 }, 3), 23);
-  assert.equal(shareOf(limits, [500]), limits);
-  assert.equal(shareOf(limits, [500, 1, 1, 1]), limits);
-  assert.deepEqual(shareOf(limits, [500, 500]), { perDatabase: 10, perRole: 7, lifetimeSeconds: 3600 });
-  assert.deepEqual(shareOf(limits, Array(30).fill(5)), { perDatabase: 1, perRole: 1, lifetimeSeconds: 1 });
-  assert.equal(shareOf({ ...limits, perDatabase: 0 }, [500]).perDatabase, 20);
-  fc.assert(
-    fc.property(fc.array(fc.integer({ min: 1, max: 100 }), { maxLength: 23 }), (demands) => {
-      const { perDatabase } = shareOf(limits, demands);
-      return perDatabase >= 1 && demands.reduce((sum, one) => sum + Math.min(one, perDatabase), 0) <= 23;
-    }),
-  );
-});
-
-test("idle clients and the pool's own tests are no demand", () => {
-  const rows = [
-    { database: 'idle', user: 'app', cl_active: 50 },
-    { database: 'shop', user: 'app', cl_waiting: 3, sv_active: 2 },
-    { database: 'shop', user: 'report', sv_idle: 1 },
-    { database: 'postgres', user: 'pgkeeper_pool', sv_idle: 1 },
-  ];
-  assert.deepEqual([...demandsOf(rows, 'pgkeeper_pool')], [['shop', 6]]);
-});
 
 test('the pool requires TLS only where no rule admits a client without it', () => {
   const accessOf = (...lines: readonly string[]) =>

@@ -24,6 +24,8 @@ test('given settings come last in pgbouncer.ini, and wrong options are refused',
     [{ set: ['client_tls_sslmode=disable'] }, /decides client_tls_sslmode/],
     [{ set: ['a=1\n[databases]'] }, /NAME=VALUE/],
     [{ requireTls: true }, /--tls-cert and --tls-key/],
+    [{ sessions: '1' }, /2 or more/],
+    [{ sessions: 'many' }, /whole number/],
     [{ target: 'a,b' }, /one address/],
     [{ listen: '6432' }, /ADDRESS:PORT/],
   ] as const)

@@ -208,6 +208,10 @@ backend reader
 
 listen write
     {{ include "pgkeeper.bind" 5000 }}
+.if defined(POOL_SESSIONS)
+    # The pool connects here, because PgBouncer cannot limit the sum of its sessions. Further logins wait in the queue.
+    bind 127.0.64.32:5000 maxconn "${POOL_SESSIONS}" backlog 1024
+.endif
     # At a start or a reload, every server is up until its first check. After a failover, two can be up for a moment.
     # New connections wait here meanwhile, because HAProxy would send them to any of those servers.
     tcp-request inspect-delay 200ms

@@ -3,6 +3,17 @@
 {{- $name := include "pgkeeper.name" . }}
 {{- $tls := .Values.tls.existingSecret }}
 {{- $resources := include "pgkeeper.smallResources" (list . .Values.pooler.resources (dict "cpu" "50m" "memory" "96Mi") (dict "cpu" "1" "memory" "256Mi")) | fromJson }}
+{{- /* As on hosts: the superusers and the workers keep their connections, and the write port a tenth of the rest. */}}
+{{- $connections := merge (dict) (.Values.settings | default dict) (dict "max_connections" 100 "superuser_reserved_connections" 3) }}
+{{- $available := sub $connections.max_connections (add $connections.superuser_reserved_connections $connections.reserved_connections (mul 4 .Values.replicas) 2) }}
+{{- $share := sub (div (mul 9 $available) (mul 10 .Values.pooler.replicas)) 1 }}
+{{- /* The lookups of passwords need two more of HAProxy's connections. */}}
+{{- $room := max 2 (sub .Values.proxy.maxConnections 2) }}
+{{- if gt (int64 .Values.pooler.sessions) $room }}
+{{- fail "pooler.sessions must be at least 2 below proxy.maxConnections. Raise proxy.maxConnections." }}
+{{- end }}
+{{- $sessions := .Values.pooler.sessions | default (max 2 (min $share $room)) | int64 | toString }}
+{{- $variables := ternary (list) (list (dict "name" "POOL_SESSIONS" "value" $sessions)) (and (not .Values.pooler.sessions) (not (not .Values.pooler.plainDefaults))) }}
 {{- if not .Values.auth.existingSecret }}
 {{- $kept := lookup "v1" "Secret" .Release.Namespace (printf "%s-pool" $name) }}
 # The master gives the role pgkeeper_pool this password, so it need not outlive the pools.
@@ -72,16 +83,12 @@ spec:
             {{- /* A pool that an earlier chart has created keeps its behaviour. */}}
             {{- $deployed := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-pool" $name) }}
             {{- if and (not .Values.pooler.plainDefaults) (or (not $deployed) (toJson $deployed | contains "RESET ALL; RESET ROLE")) }}
-            {{- if not (.Values.pooler.settings).default_pool_size }}
-            - --set=max_db_connections=20
-            - --set=default_pool_size=15
-            {{- end }}
-            - --set=server_idle_timeout=10
             - --set=server_reset_query=RESET ALL; RESET ROLE
             {{- end }}
             {{- range $setting, $value := .Values.pooler.settings }}
             - {{ printf "--set=%s=%s" $setting $value | replace "$" "$$" | quote }}
             {{- end }}
+          env: {{ toJson $variables }}
           terminationMessagePolicy: FallbackToLogsOnError
           ports:
             - {name: pool, containerPort: 6432}
@@ -105,6 +112,7 @@ spec:
             {{- end }}
         {{- /* It outlasts PgBouncer, which lets open transactions end for 5 s more. */}}
         {{- include "pgkeeper.haproxyContainer" (list . .Values.pooler.image $resources 10) | nindent 8 }}
+          env: {{ toJson $variables }}
       volumes:
         - {name: tmp, emptyDir: {medium: Memory}}
         - {name: configuration, configMap: {name: {{ $name }}-proxy}}

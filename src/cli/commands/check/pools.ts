@@ -20,8 +20,8 @@ import { readConsoleSettings, show } from '../../../postgres/upkeep/pool-console
 import { isOwnPool, poolRole } from '../../../postgres/upkeep/pool-login.js';
 import { localPlatform } from '../../../process/platform.js';
 import { isManagedPool } from '../../../proxy/managed.js';
-import { type Capacity, capPerDatabase, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
-import { demandsOf, type PoolRow, sessionsPerPool } from '../../../proxy/pool-share.js';
+import { type Capacity, maxSessionsOf, readCapacity } from '../../../proxy/pool-capacity.js';
+import { sessionLimitIn, sessionsPerPool } from '../../../proxy/pool-limits.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 
 export async function poolFindings(
@@ -104,38 +104,49 @@ async function capacityFindings(
   capacity: Capacity,
   nodes: number,
 ): Promise<readonly Finding[]> {
-  const { available, maxConnections, databases } = capacity;
-  const isManaged = await Promise.all(
-    logins.map(async (one) => isManagedPool(await readConsoleSettings(one))),
-  );
+  const { available, maxConnections } = capacity;
   const share = sessionsPerPool(capacity, Math.max(nodes, logins.length));
-  const limits = await Promise.all(
-    logins.map((one, i) => (isManaged[i] ? share : maxSessionsOf(one, capacity))),
+  const pools = await Promise.all(
+    logins.map(async (login) => {
+      const settings = await readConsoleSettings(login);
+      const limit = sessionLimitIn(settings) ?? (isManagedPool(settings) ? share : null);
+      return { login, limit, most: limit ?? (await maxSessionsOf(login, capacity)) };
+    }),
   );
-  const total = limits.reduce((a, b) => a + b);
+  const total = pools.reduce((sum, { most }) => sum + most, 0);
   if (total <= available)
     return (
-      await Promise.all(logins.filter((_, i) => isManaged[i]).map((one) => crowdedFindings(one, share)))
+      await Promise.all(
+        pools.map(({ login, limit }) => (limit === null ? [] : crowdedFindings(login, limit))),
+      )
     ).flat();
-  const text = `the pools (${logins.map(formatHostPort).join(', ')}) may open ${total} sessions in ${databases.length} databases, but max_connections = ${maxConnections} leaves them ${available}: a burst locks other clients out`;
+  const text = `the pools (${logins.map(formatHostPort).join(', ')}) may open ${total} sessions, but max_connections = ${maxConnections} leaves them ${available}: a burst locks other clients out`;
   const how =
-    localPlatform() === 'run' ? 'in POOL_SET or pooler.settings' : 'with pgkeeper proxy-config --set';
-  const fix = `raise max_connections with pgkeeper set, or give each pool max_db_connections=${capPerDatabase(capacity, logins.length)} ${how}`;
-  return [about('warning', null, 'pool size', text, fix)];
+    localPlatform() === 'run'
+      ? `set POOL_SESSIONS or pooler.sessions to ${sessionsPerPool(capacity, logins.length)}`
+      : 'repeat pgkeeper proxy-config for each pool, with --unset for any default_pool_size or max_db_connections of yours';
+  return [about('warning', null, 'pool size', text, `raise max_connections with pgkeeper set, or ${how}`)];
 }
 
-/** A managed pool never exceeds its share. With a database for each session, its databases take turns. */
-async function crowdedFindings(login: string, share: number): Promise<readonly Finding[]> {
-  const { size } = demandsOf(await show<PoolRow>(login, 'POOLS'), poolRole);
-  if (size < share) return [];
-  const text = `${size} databases are in use in the pool ${formatHostPort(login)}, which has only ${share} sessions, so their clients wait for each other`;
+/** With a busy database for each of the pool's sessions, the databases take turns. */
+async function crowdedFindings(login: string, limit: number): Promise<readonly Finding[]> {
+  const rows = await show<{ database: string; user: string; sv_active: number; cl_waiting: number }>(
+    login,
+    'POOLS',
+  );
+  const busy = rows.filter(
+    (row) => row.user !== poolRole && Number(row.sv_active) + Number(row.cl_waiting) > 0,
+  );
+  const { size } = new Set(busy.map(({ database }) => database));
+  if (size < limit) return [];
+  const text = `${size} databases are in use in the pool ${formatHostPort(login)}, which has only ${limit} sessions, so their clients wait for each other`;
   return [
     about(
       'warning',
       null,
       'pool size',
       text,
-      'raise max_connections with pgkeeper set, and run pgkeeper restart',
+      `raise max_connections with pgkeeper set, and run pgkeeper restart${localPlatform() === 'run' ? '; then raise POOL_SESSIONS or pooler.sessions' : ''}`,
     ),
   ];
 }

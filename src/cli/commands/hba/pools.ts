@@ -3,7 +3,7 @@
 import type { AskedPool } from '../../../cluster/requests/rules/pool-logins.js';
 import type { Registry } from '../../../core/model/types.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
-import { renewPoolSessions } from '../../../postgres/upkeep/pool-console.js';
+import { renewPoolSessions } from '../../../postgres/upkeep/between-logins.js';
 import { localPlatform } from '../../../process/platform.js';
 import {
   addedRuleWarnings,

@@ -19,7 +19,6 @@ import { haproxyService, installedProxyFolder } from '../../../process/systemd/p
 import {
   hasPoolIn,
   managerIn,
-  type PoolLimits,
   requestVariable,
   savedFileName,
   type UpdateRequest,
@@ -76,12 +75,11 @@ export interface ProxyUpdatesOptions {
 export class ProxyUpdates {
   /** Root has handed this host's proxies to this worker. */
   isManaging = false;
-  pool: PoolLimits | null = null;
   faults: readonly FailedCheck[] = [];
   /** Of the pool's certificate. That is a copy, which a renewal of the original leaves as it is. */
   endDates: readonly EndDate[] = [];
-  /** The last one that was found. */
-  masterConninfo = '';
+  /** The conninfo of the last master that was found. */
+  #master = '';
   readonly #options: ProxyUpdatesOptions;
   /** What the last update has seen, and until when it counts. */
   #last = { inputs: '', until: 0 };
@@ -96,7 +94,7 @@ export class ProxyUpdates {
     const { server, situation, logger, onChange } = this.#options;
     const { folder, saved } = await this.#installation();
     if (this.isManaging !== (saved !== null)) {
-      [this.isManaging, this.pool, this.faults] = [saved !== null, null, []];
+      [this.isManaging, this.faults] = [saved !== null, []];
       this.#last = { inputs: '', until: 0 };
       onChange();
     }
@@ -135,7 +133,7 @@ export class ProxyUpdates {
     const { nodeName, logger, onChange, onReload } = this.#options;
     if (result.state === 'current') {
       if (result.changes.length > 0) logger.info(`updated the files of ${result.changes.join(' and ')}`);
-      [this.pool, this.faults] = [result.pool, []];
+      this.faults = [];
     } else {
       const text = `the worker could not update its host's proxies, which keep their old files: ${result.why}`;
       const fix = 'correct that cause, or as root on that host run: pgkeeper proxy-config --install';
@@ -180,7 +178,7 @@ export class ProxyUpdates {
     const { isMaster, isServing } = situation();
     const known = isServing ? masterConninfo() : null;
     const master = isMaster ? ownConninfo : (known ?? (await findMaster(server.nodes(), nodeName)).conninfo);
-    this.masterConninfo = master;
+    this.#master = master;
     return isMaster
       ? withSession(read)
       : sessionOnMaster.use((session) => session.run(master, connectMs, read));
@@ -188,7 +186,7 @@ export class ProxyUpdates {
 
   async #update(): Promise<UpdateResult> {
     const request: UpdateRequest = {
-      conninfo: this.masterConninfo,
+      conninfo: this.#master,
       dataDirectory: this.#options.settings().dataDirectory ?? '',
     };
     const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'update-proxies'], {

@@ -1,7 +1,9 @@
 /** Closes one pool, keeps it closed, and opens it again. `pool-closure.ts` explains the commands. */
 import { classifyFailure } from '../../../postgres/client/failure.js';
+import { ConsoleUndo, type ConsoleUndoOptions } from '../../../postgres/upkeep/console-undo.js';
 import {
   closedWaitSeconds,
+  closureName,
   isClosedWait,
   pauseLookups,
   restoreCommands,
@@ -10,12 +12,12 @@ import {
 } from '../../../postgres/upkeep/pool-closure.js';
 import { poolAuthDatabase } from '../../../postgres/upkeep/pool-login.js';
 import type { PoolProbe, PoolState } from './pool-probe.js';
-import { Reopener, type ReopenerOptions } from './reopener.js';
 
 /** The share of the free places of max_client_conn from which waiting logins are dropped sooner. */
 const crowdedShare = 0.2;
 
-export interface ClosureOptions extends Pick<ReopenerOptions, 'cause' | 'binDirectory' | 'onFailure'> {
+export interface ClosureOptions extends Pick<ConsoleUndoOptions, 'binDirectory' | 'onFailure'> {
+  readonly cause: string;
   readonly probe: PoolProbe;
   /** The registry's database. */
   readonly database: string;
@@ -23,7 +25,7 @@ export interface ClosureOptions extends Pick<ReopenerOptions, 'cause' | 'binDire
 
 export class Closure {
   readonly #options: ClosureOptions;
-  #reopener: Reopener | null = null;
+  #reopener: ConsoleUndo | null = null;
   /** Null if another worker has closed the pool. */
   #formerWait: string | null = null;
   #hasRenewed = false;
@@ -44,7 +46,12 @@ export class Closure {
       this.#reopener?.cancel();
     }
     if (this.#reopener?.isRunning !== true)
-      this.#reopener = new Reopener({ ...this.#options, login: probe.login, formerWait: this.#formerWait });
+      this.#reopener = new ConsoleUndo({
+        ...this.#options,
+        login: probe.login,
+        name: closureName(this.#options.cause),
+        commands: [resumeLookups, ...restoreCommands(this.#formerWait)],
+      });
     const isCrowded = clients > crowdedShare * (Number(settings.get('max_client_conn')) - otherClients);
     if (isCrowded || !isClosedWait(waitSeconds))
       await this.#change(

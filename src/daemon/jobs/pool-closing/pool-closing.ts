@@ -15,7 +15,6 @@ import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { lastBinDirectory } from '../../../process/start-configuration.js';
 import { installedProxyFolder } from '../../../process/systemd/proxy-units.js';
 import { admitsNoApplication, workerRolesOf } from '../../../proxy/client-rules.js';
-import type { PoolLimits } from '../../../proxy/managed.js';
 import { passwordInUserlist } from '../../../proxy/pgbouncer-ini.js';
 import { ruleOfRow } from '../../../settings/hba/rules.js';
 import type { Settings } from '../../../settings/settings.js';
@@ -33,7 +32,6 @@ export interface PoolClosingOptions extends Pick<KeeperOptions, 'logger' | 'warn
   readonly settings: () => Pick<Settings, 'pgbouncer' | 'ownConninfo' | 'binDirectory' | 'dataDirectory'>;
   readonly situation: () => Situation;
   readonly masterConninfo: () => string | null;
-  readonly managedPool: () => PoolLimits | null;
 }
 
 export class PoolClosing {
@@ -94,7 +92,6 @@ export class PoolClosing {
       warnings,
       database: () => parseTarget(settings().ownConninfo).database,
       binDirectory: () => settings().binDirectory ?? lastBinDirectory(settings().dataDirectory ?? '') ?? null,
-      sessionLimit: () => this.#options.managedPool()?.sessions ?? null,
       mayClose: () => !worker.isStarved(),
       passwords: (authFile) => this.#passwords(authFile),
       isRefused: (source) => this.#isRefused(source, withSession),

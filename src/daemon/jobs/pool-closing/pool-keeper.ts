@@ -1,6 +1,7 @@
 /** Decides when one pool is closed to new clients, and when it opens again. */
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import type { Logger } from '../../../logging.js';
+import { isEmptyingQueue } from '../../../postgres/upkeep/between-logins.js';
 import { isClosedWait } from '../../../postgres/upkeep/pool-closure.js';
 import { poolAuthDatabase } from '../../../postgres/upkeep/pool-login.js';
 import type { Warnings } from '../warnings.js';
@@ -30,6 +31,7 @@ export class PoolKeeper {
   #closure: Closure | null = null;
   #roundsUntilLogin = 0;
   #roundsAlone = 0;
+  #wasEmptyingQueue = false;
   #hasEnded = false;
 
   constructor(conninfo: string, options: KeeperOptions) {
@@ -51,6 +53,7 @@ export class PoolKeeper {
     this.#roundsUntilLogin = isOnly ? roundsPerLogin - 1 : 0;
     const state = await this.#probe.state().catch(() => null);
     if (state === null || state.isPaused) return;
+    await this.#restoreLimits(state);
     // A worker that was killed together with its psql has left these settings.
     if (this.#closure === null && isClosedWait(state.settings.get('query_wait_timeout')))
       this.#closure = this.#closureFor('an earlier worker found it broken');
@@ -63,6 +66,17 @@ export class PoolKeeper {
     this.#hasEnded = true;
     this.#closure?.release();
     this.#probe.end();
+  }
+
+  /** A pool empties its queue for a moment only. If it still does, the process that told it so was lost with its psql. */
+  async #restoreLimits({ settings }: PoolState): Promise<void> {
+    const isLeft = this.#wasEmptyingQueue && isEmptyingQueue(settings);
+    this.#wasEmptyingQueue = !isLeft && isEmptyingQueue(settings);
+    if (!isLeft) return;
+    await this.#probe.command('RELOAD');
+    this.#options.logger.info(
+      `reloaded ${this.#name}, because an interrupted command had left its limits lowered`,
+    );
   }
 
   /** Each result must repeat in turn. Otherwise a failover could end between the failure here and the success there. */

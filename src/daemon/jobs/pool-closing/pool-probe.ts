@@ -7,7 +7,7 @@ import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { areLookupsPaused, askConsole, type PoolDatabase } from '../../../postgres/upkeep/pool-closure.js';
 import { poolAuthDatabase, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
 import { isFullError, isPasswordError, pastCachedError } from '../../../postgres/upkeep/pool-path.js';
-import { poolEntryHost } from '../../../proxy/managed.js';
+import { sessionLimitIn } from '../../../proxy/pool-limits.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { noRuleForPool } from '../../../text/proxy-advice.js';
 
@@ -51,8 +51,18 @@ export interface ProbeOptions {
   readonly passwords: (authFile: string | null) => Promise<readonly string[]>;
   /** Whether the master's client rules refuse every application from that address. */
   readonly isRefused: (source: string) => Promise<boolean>;
-  /** The sessions that HAProxy allows a managed pool. Null if that is not known. */
-  readonly sessionLimit?: () => number | null;
+}
+
+/** Whether a new login in that database must wait for the end of a session. Logins that wait count as connections. */
+function isAtLimit({ databases, settings }: PoolState, dbname: string): boolean {
+  const { max_connections: max = 0, current_connections: used = 0 } =
+    databases.find(({ name }) => name === dbname) ?? {};
+  const lookupHost = databases.find(({ name }) => name === poolAuthDatabase)?.host;
+  const limited = databases.filter(({ host }) => lookupHost && host && host !== lookupHost);
+  const inAll = limited.reduce((sum, one) => sum + Number(one.current_connections ?? 0), 0);
+  // A server_check_query of --set hides the limit.
+  const limit = sessionLimitIn(settings) ?? (Number(settings.get('default_pool_size')) || 1);
+  return inAll >= limit || (Number(max) > 0 && Number(used) >= Number(max));
 }
 
 export class PoolProbe {
@@ -134,13 +144,8 @@ export class PoolProbe {
       return this.#askServer(client, `begin; ${pathSql}`, true);
     });
     if (verdict.kind !== 'broken') return verdict;
-    const databases = await this.command<PoolDatabase>('SHOW DATABASES').catch(() => []);
-    const { max_connections: max = 0, current_connections: used = 0 } =
-      databases.find(({ name }) => name === dbname) ?? {};
-    const limited = databases.filter(({ host }) => host === poolEntryHost);
-    const inAll = limited.reduce((sum, one) => sum + Number(one.current_connections ?? 0), 0);
-    const isAtLimit = inAll >= (this.#options.sessionLimit?.() ?? Number.POSITIVE_INFINITY);
-    return isAtLimit || (Number(max) > 0 && Number(used) >= Number(max)) ? { kind: 'busy' } : verdict;
+    const state = await this.state().catch(() => null);
+    return state !== null && isAtLimit(state, dbname) ? { kind: 'busy' } : verdict;
   }
 
   /** Both tests, for an open pool. If applications use all sessions of the registry's database, the lookup decides. */

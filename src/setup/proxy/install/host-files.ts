@@ -13,6 +13,7 @@ import {
   folderInDropIn,
   type ManagedStart,
   type ProxyService,
+  poolFileLimit,
   proxyDropIn,
   proxyMark,
 } from '../../../process/systemd/proxy-units.js';
@@ -67,9 +68,10 @@ export function dropInWrite(
 ): FileWrite {
   const { dropIn: path, name } = service;
   const old = readFileOrEmpty(path);
+  const own = [null, managed].map((start) => proxyDropIn(service, folderInDropIn(old) ?? folder, start));
   if (
     old !== '' &&
-    ![null, managed].some((start) => old === proxyDropIn(service, folderInDropIn(old) ?? folder, start)) &&
+    !own.some((text) => old === text || old === text.replace(poolFileLimit, '')) &&
     !ownHashes.includes(hashOf(old))
   )
     throw refused(`${path} was edited, so it was not replaced`, [

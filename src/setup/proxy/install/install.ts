@@ -2,7 +2,7 @@
 
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { pollUntil } from '../../../poll-until.js';
-import { renewPoolSessions } from '../../../postgres/upkeep/pool-console.js';
+import { renewPoolSessions } from '../../../postgres/upkeep/between-logins.js';
 import { lookUpAccount } from '../../../process/accounts.js';
 import { replaceFile } from '../../../process/files/durable.js';
 import { managedProxyFolder } from '../../../process/systemd/proxy-units.js';
@@ -26,6 +26,7 @@ import {
 import type { ProxyOptions } from '../options.js';
 import { type Progress, report } from '../report.js';
 import { isInPlace } from './host-files.js';
+import { raiseOpenFiles, refuseProcessWithFewFiles, refuseUnitWithFewFiles } from './open-files.js';
 import { type PoolProgram, type Prepared, type Program, prepare } from './prepare.js';
 import { reachableHost, whilePaused } from './running-pool.js';
 import { HostChanges } from './services.js';
@@ -217,6 +218,14 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
       isTest: true,
       run: () => refuseRootUser(programs),
     });
+  if (pool !== null)
+    steps.push({
+      text: `check that systemd lets PgBouncer open ${pool.openFiles} files`,
+      isTest: true,
+      run: () => refuseUnitWithFewFiles(pool),
+    });
+  if (pool?.hasFewFiles)
+    steps.push({ text: 'let the running PgBouncer open more files', run: async () => raiseOpenFiles(pool) });
   steps.push(...(pool !== null && isPaused ? [inPause(pool)] : activations), {
     text: `log in on the master through HAProxy${pool === null ? '' : ' and through the pool'}`,
     isTest: true,
@@ -226,6 +235,7 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
         verifyWritePort(master, { host: reachableHost(host), port: request.writePort }, timeoutMs),
       );
       if (pool !== null) {
+        await refuseProcessWithFewFiles(pool);
         if (pool.action !== 'none') await awaitPoolSettings(pool.login, pool.ini, timeoutMs);
         // An old HAProxy process keeps its sessions, and no longer ends them when the master changes.
         // After a stopped HAProxy, the pool would give each role its cached error once more.

@@ -4,7 +4,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { settingOn, withSession } from '../../../cluster/connection/session.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
-import { lookUpAccount } from '../../../process/accounts.js';
+import { type Account, lookUpAccount } from '../../../process/accounts.js';
+import { openFileLimitOf } from '../../../process/open-files.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import {
   haproxyService,
@@ -64,6 +65,11 @@ export interface PoolProgram extends Program {
   readonly ini: string;
   /** Its console with the password, once it has the new files. */
   readonly login: string;
+  readonly user: Account;
+  /** The files that it must be able to open. */
+  readonly openFiles: number;
+  /** It goes on running, and may open fewer now. */
+  readonly hasFewFiles: boolean;
 }
 
 export interface Prepared {
@@ -297,7 +303,7 @@ async function prepareHaproxy(unit: Unit, context: Context): Promise<Program> {
 
 async function preparePool(unit: Unit, context: Context): Promise<PoolProgram> {
   const { request, files, host } = context;
-  const { password = '', user = null } = files.pool ?? {};
+  const { password = '', user = null, openFiles = 0 } = files.pool ?? {};
   if (user === null)
     throw refused(`this host has no user for ${unit.service.title}`, ['Install its package again.']);
   const secrets = [...files.contents.keys()].filter((name) => !/\.(cfg|ini)$/.test(name));
@@ -308,12 +314,16 @@ async function preparePool(unit: Unit, context: Context): Promise<PoolProgram> {
   refuseUsedPort(unit, place, '--pool-port');
   const ini = withIncluded(files.contents.get('pgbouncer.ini') ?? '', files.managed);
   const oldPassword = passwordInUserlist(readFileOrEmpty(join(request.folder, 'userlist.txt'))) ?? password;
-  const running = unit.pid === null ? null : await inspectPool(unit.pid, ini, [password, oldPassword]);
+  const { soft = openFiles, hard = openFiles } = (unit.pid === null ? null : openFileLimitOf(unit.pid)) ?? {};
+  const inspected = unit.pid === null ? null : await inspectPool(unit.pid, ini, [password, oldPassword]);
+  const whyFewFiles = hard < openFiles ? `it needs ${openFiles} open files, and may open only ${hard}` : null;
+  const running = inspected && { ...inspected, whyRestart: inspected.whyRestart ?? whyFewFiles };
   const action = actionFor(unit, isLoaded, Boolean(running?.whyRestart));
   // The worker's file is not in place yet, and root's has the same certificates.
   const trial = ini.replace(workerFiles.serverCa, () => join(request.folder, 'servers.crt'));
   if (action !== 'none')
     await validatePool(unit, user, request.folder, new Map(files.contents).set('pgbouncer.ini', trial));
   const login = consoleLogin(consoleAt({ ...place, host: reachableHost(host) }), password);
-  return { ...rest, unit, action, places: [place], running, ini, login };
+  const hasFewFiles = soft < openFiles && action !== 'restart';
+  return { ...rest, unit, action, places: [place], running, ini, login, user, openFiles, hasFewFiles };
 }

@@ -1,12 +1,8 @@
 /** Looks at the PgBouncer that runs now: whether a reload is enough for the new file, and who would notice a restart. It can also pause that pool. */
 
 import { withKeywords } from '../../../core/formats/conninfo.js';
-import {
-  examineConsole,
-  pausedAlready,
-  sendBetweenLogins,
-  show,
-} from '../../../postgres/upkeep/pool-console.js';
+import { sendBetweenLogins } from '../../../postgres/upkeep/between-logins.js';
+import { examineConsole, pausedAlready, show } from '../../../postgres/upkeep/pool-console.js';
 import { poolRole, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
 import { isWildcard, socketsOf, type TcpSocket } from '../../../process/tcp-sockets.js';
 import { type ShownSetting, settingsNeedingRestart } from '../../../proxy/pool-reload.js';
@@ -73,7 +69,8 @@ const pauseTimeoutMs = 5000;
 
 /** The pool's clients wait between two transactions during `work`, so they get no error when HAProxy restarts. */
 export async function whilePaused(login: string, work: () => Promise<void>): Promise<void> {
-  const send = (command: string): Promise<void> => sendBetweenLogins(login, command, pauseTimeoutMs);
+  const send = (command: string): Promise<void> =>
+    sendBetweenLogins(login, command, { timeoutMs: pauseTimeoutMs });
   // An interrupted command must not leave the pool paused.
   const ignore = (): void => undefined;
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;

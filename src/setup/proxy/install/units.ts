@@ -26,11 +26,13 @@ export interface Unit {
   readonly user: string;
   /** The file that a program must write if it goes into the background. Null if it stays in the foreground. */
   readonly pidFile: string | null;
+  /** The files that its next process may open. Null if it has no limit. */
+  readonly openFileLimit: number | null;
 }
 
 const answerTimeoutMs = 60_000;
 const properties =
-  'LoadState,ActiveState,UnitFileState,MainPID,ExecStart,User,Type,PIDFile,Restart,NeedDaemonReload';
+  'LoadState,ActiveState,UnitFileState,MainPID,ExecStart,User,Type,PIDFile,Restart,NeedDaemonReload,LimitNOFILESoft';
 
 export const withoutInstall =
   'Without --install, the command writes the files into --out, and prints how to start the programs.';
@@ -70,6 +72,7 @@ export function parseUnit(service: ProxyService, shown: string): Unit {
     isStale: property('NeedDaemonReload') === 'yes',
     user: property('User'),
     pidFile: property('Type') === 'forking' ? property('PIDFile') || `/run/${name}/${name}.pid` : null,
+    openFileLimit: Number(property('LimitNOFILESoft')) || null,
   };
 }
 

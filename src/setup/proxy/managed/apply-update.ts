@@ -5,22 +5,17 @@
 
 import { pollUntil } from '../../../poll-until.js';
 import { classifyFailure } from '../../../postgres/client/failure.js';
+import { renewPoolSessions, sendBetweenLogins } from '../../../postgres/upkeep/between-logins.js';
 import { askConsole } from '../../../postgres/upkeep/pool-closure.js';
-import {
-  examineConsole,
-  pausedAlready,
-  sendBetweenLogins,
-  withConsole,
-} from '../../../postgres/upkeep/pool-console.js';
+import { examineConsole, pausedAlready, withConsole } from '../../../postgres/upkeep/pool-console.js';
 import { hasCode } from '../../../process/files/access.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { listensAt, tcpSockets } from '../../../process/tcp-sockets.js';
 import { askHaproxy, loadedDescription } from '../../../proxy/haproxy-control.js';
-import { type PoolLimits, type UpdateResult, workerFiles } from '../../../proxy/managed.js';
-import { hasLoaded, iniSettings, type ShownSetting } from '../../../proxy/pool-reload.js';
+import { type UpdateResult, workerFiles } from '../../../proxy/managed.js';
+import { hasLoaded, type ShownSetting } from '../../../proxy/pool-reload.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { UndoableWrites } from '../install/host-files.js';
-import { consoleLogin } from '../install/running-pool.js';
 import { validateHaproxy } from '../install/validate.js';
 import { refuseUnseenMaster, verifyPool, verifyWritePort } from '../install/verify.js';
 import { type Plan, Postponed, postpone } from './plan-update.js';
@@ -59,6 +54,7 @@ export async function applyUpdate(plan: Plan): Promise<UpdateResult> {
   const shown = settings instanceof Error ? [] : settings;
   const reloads: Reloads = {
     haproxy: running !== undefined && running !== files.description,
+    hasPool: shown.length > 0,
     // A server_check_query of --set hides the checksum.
     pool: shown.length > 0 && (isStale(workerFiles.poolSettings) || !hasLoaded(shown, pool?.ini ?? '')),
   };
@@ -88,29 +84,36 @@ export async function applyUpdate(plan: Plan): Promise<UpdateResult> {
     ...(reloads.haproxy || isStale(workerFiles.haproxy) ? ['HAProxy'] : []),
     ...(reloads.pool || isStale(workerFiles.poolSettings) ? ['PgBouncer'] : []),
   ];
-  return { state: 'current', changes, pool: limitsOf(plan) };
+  return { state: 'current', changes };
 }
 
 interface Reloads {
   readonly haproxy: boolean;
   readonly pool: boolean;
+  /** A PgBouncer runs, and answers. */
+  readonly hasPool: boolean;
 }
 
 /** `description` is that of HAProxy's file. Null takes any. */
 async function reload({ pool }: Plan, reloads: Reloads, description: string | null): Promise<void> {
-  if (reloads.haproxy) {
-    // Before HAProxy 2.7, the socket closes without an answer.
-    const answer = await askHaproxy('reload').catch(() => '');
-    if (answer.startsWith('Success=0'))
-      throw new Error(
-        `HAProxy has not loaded the new file: ${/\[ALERT].*/.exec(answer)?.[0] ?? 'see its log'}`,
-      );
-    const isLoaded = async (): Promise<boolean> =>
-      description === null || (await loadedDescription().catch(() => null)) === description;
-    if (!(await pollUntil({ everyMs: 100, timeoutMs: stepTimeoutMs }, isLoaded)))
-      throw new Error('HAProxy has not loaded the new file');
-  }
+  const first = (): Promise<void> => reloadHaproxy(description);
+  // Only the new process checks the servers. It does not count the sessions of the former one, so those must end at once.
+  if (reloads.haproxy)
+    await (pool !== null && reloads.hasPool ? renewPoolSessions(pool.login, { first }) : first());
   if (pool !== null && reloads.pool) await sendBetweenLogins(pool.login, 'RELOAD');
+}
+
+async function reloadHaproxy(description: string | null): Promise<void> {
+  // Before HAProxy 2.7, the socket closes without an answer.
+  const answer = await askHaproxy('reload').catch(() => '');
+  if (answer.startsWith('Success=0'))
+    throw new Error(
+      `HAProxy has not loaded the new file: ${/\[ALERT].*/.exec(answer)?.[0] ?? 'see its log'}`,
+    );
+  const isLoaded = async (): Promise<boolean> =>
+    description === null || (await loadedDescription().catch(() => null)) === description;
+  if (!(await pollUntil({ everyMs: 100, timeoutMs: stepTimeoutMs }, isLoaded)))
+    throw new Error('HAProxy has not loaded the new file');
 }
 
 async function verify(plan: Plan, reloads: Reloads, hasHaproxy: boolean): Promise<void> {
@@ -121,17 +124,3 @@ async function verify(plan: Plan, reloads: Reloads, hasHaproxy: boolean): Promis
     throw new Error('PgBouncer has not loaded the new settings');
   if (hasHaproxy) await verifyPool(pool.login, found.facts.database, master.name, stepTimeoutMs);
 }
-
-function limitsOf({ pool, files }: Plan): PoolLimits | null {
-  if (pool === null) return null;
-  const settings = iniSettings(pool.ini);
-  return {
-    console: consoleLogin(pool.console, null),
-    sessions: files.poolSessions,
-    perDatabase: Number(settings.get('max_db_connections')),
-    perRole: Number(settings.get('default_pool_size')),
-    lifetimeSeconds: Number(settings.get('server_lifetime') ?? defaultLifetimeSeconds),
-  };
-}
-
-const defaultLifetimeSeconds = 3600;

@@ -3,10 +3,10 @@
 import { createHash } from 'node:crypto';
 import { proxyMark } from '../../../process/systemd/proxy-units.js';
 import { requiresTls } from '../../../proxy/client-rules.js';
-import { haproxyCfg, waitMsOf } from '../../../proxy/haproxy-cfg.js';
-import { poolEntryHost, workerFiles } from '../../../proxy/managed.js';
+import { haproxyCfg } from '../../../proxy/haproxy-cfg.js';
+import { workerFiles } from '../../../proxy/managed.js';
 import { poolAccessOf } from '../../../proxy/pool-access.js';
-import { sessionsPerPool, sessionsPerRole } from '../../../proxy/pool-share.js';
+import { entryLine, limitLines, poolEntryHost, sessionsPerPool } from '../../../proxy/pool-limits.js';
 import { poolKeepaliveLines } from '../../../settings/keepalives.js';
 import type { Inspection } from '../inspect.js';
 import type { ProxyRequest } from '../options.js';
@@ -18,8 +18,6 @@ export interface ManagedFiles {
   readonly texts: ReadonlyMap<string, string>;
   /** A running HAProxy shows this once it has loaded the file. */
   readonly description: string;
-  /** The sessions that the pool may have on the master. */
-  readonly poolSessions: number;
 }
 
 export interface PoolFacts {
@@ -40,8 +38,7 @@ export function managedFiles(request: ProxyRequest, found: Inspection, pool: Poo
   const { bind, writePort, poolPort, lines = [] } = request;
   const { nodes, failoverMs, dnsNames } = found;
   const poolSessions = sessionsPerPool(found.capacity, pool.pools);
-  // Further connections wait in the kernel's queue.
-  const poolEntry = `write: bind ${poolEntryHost}:${writePort} maxconn ${poolSessions} backlog 1024`;
+  const poolEntry = entryLine(poolEntryHost, writePort, poolSessions);
   const cfgWith = (more: readonly string[]): string =>
     haproxyCfg({
       ...request,
@@ -59,7 +56,7 @@ export function managedFiles(request: ProxyRequest, found: Inspection, pool: Poo
     [workerFiles.haproxy, cfgWith([`global: description ${description}`])],
     ...(poolPort === null ? [] : poolFiles(found, pool, poolSessions)),
   ]);
-  return { texts, description, poolSessions };
+  return { texts, description };
 }
 
 function poolFiles(
@@ -68,8 +65,6 @@ function poolFiles(
   sessions: number,
 ): readonly (readonly [string, string])[] {
   const { authType, tlsMode, rules } = poolAccessOf(facts);
-  const perDatabase = Math.ceil(sessions / 2);
-  const waitSeconds = Math.max(120, Math.ceil((2 * waitMsOf(failoverMs)) / 1000));
   const comment = (sign: string, path: string): string =>
     heading(`PgBouncer reads ${path}.`)
       .map((line) => `${sign} ${line}\n`)
@@ -81,18 +76,13 @@ auth_hba_file = ${workerFiles.poolRules}
 client_tls_sslmode = ${tlsMode}
 server_tls_sslmode = ${verifiesServers ? verification : requiresTls(facts) ? 'require' : 'prefer'}
 ${poolKeepaliveLines}
-; A login may wait for a free session as long as a query does.
-server_connect_timeout = ${waitSeconds}
-client_login_timeout = ${waitSeconds}
-; All databases share ${sessions} sessions. While several are busy, the worker lowers these values in the running pool.
-max_db_connections = ${perDatabase}
-default_pool_size = ${sessionsPerRole(perDatabase)}
 `;
-  const mark = `; The checksum shows which files the running pool has loaded.\nserver_check_query = select 1 -- ${checksumOf(settings + rules.join() + serverCa)}\n`;
+  const checksum = checksumOf(settings + limitLines(sessions, failoverMs) + rules.join() + serverCa);
+  const limits = limitLines(sessions, failoverMs, checksum);
   return [
     ...(verifiesServers ? [[workerFiles.serverCa, `${serverCa}\n`] as const] : []),
     [workerFiles.poolRules, comment('#', workerFiles.poolRules) + rules.map((line) => `${line}\n`).join('')],
-    [workerFiles.poolSettings, comment(';', workerFiles.poolSettings) + settings + mark],
+    [workerFiles.poolSettings, comment(';', workerFiles.poolSettings) + settings + limits],
   ];
 }
 

@@ -6,6 +6,7 @@ import { unreadFinding } from '../../../../cluster/diagnosis/unread.js';
 import { isUnexpected, readFailureOf } from '../../../../cluster/polls/read-failure.js';
 import { backupFileFindings } from './backup-file.js';
 import { objectFindings } from './objects.js';
+import { openFileFindings } from './open-files.js';
 import { overrideFindings } from './overrides.js';
 import { proxyFileFindings } from './proxy-files.js';
 import { ruleFindings } from './rules.js';
@@ -22,6 +23,7 @@ export async function missingPartFindings(
     "the registry's objects": () => objectFindings(client),
     "pgBackRest's file": () => backupFileFindings(node, dataDirectory),
     "the proxies' files": async () => proxyFileFindings(node),
+    "PgBouncer's limit of open files": () => openFileFindings(node),
   };
   const found: Finding[] = [];
   for (const [what, search] of Object.entries(searches))

@@ -1,33 +1,37 @@
 /**
- * A psql that opens a closed pool when the worker ends, even by SIGKILL. PgBouncer itself never undoes a PAUSE. The psql
- * is logged in to the console, and sends its commands when the pipe from the worker closes.
+ * A psql that undoes a temporary change of a pool when this process ends, even by SIGKILL. PgBouncer itself never undoes a
+ * PAUSE or a SET. The psql is logged in to the console, and sends its commands when the pipe from this process closes.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { delimiter } from 'node:path';
-import { keywordOf, withKeywords } from '../../../core/formats/conninfo.js';
-import { closureName, restoreCommands, resumeLookups } from '../../../postgres/upkeep/pool-closure.js';
-import { messageOf } from '../../../text/error-text.js';
-import { oneLine } from '../../../text/one-line.js';
+import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { messageOf } from '../../text/error-text.js';
+import { oneLine } from '../../text/one-line.js';
+import { askConsole } from './pool-closure.js';
+import { withConsole } from './pool-console.js';
 
-export interface ReopenerOptions {
+export interface ConsoleUndoOptions {
   /** The console's conninfo with its password. */
   readonly login: string;
-  readonly cause: string;
-  /** The pool's query_wait_timeout before the closure, if it is known. */
-  readonly formerWait: string | null;
+  /** The application_name of the psql. */
+  readonly name: string;
+  readonly commands: readonly string[];
   /** The folder of PostgreSQL's programs. Without it, PATH must have psql. */
   readonly binDirectory: string | null;
   readonly onFailure: (why: string) => void;
 }
 
-export class Reopener {
+export class ConsoleUndo {
   readonly #child: ChildProcess;
+  readonly #options: ConsoleUndoOptions;
   #isRunning = true;
 
-  constructor({ login, cause, formerWait, binDirectory, onFailure }: ReopenerOptions) {
-    const conninfo = withKeywords(login, { password: null, application_name: closureName(cause) });
-    const commands = [resumeLookups, ...restoreCommands(formerWait)].flatMap((command) => ['-c', command]);
+  constructor(options: ConsoleUndoOptions) {
+    const { login, name, binDirectory, onFailure } = options;
+    this.#options = options;
+    const conninfo = withKeywords(login, { password: null, application_name: name });
+    const commands = options.commands.flatMap((command) => ['-c', command]);
     const { PGOPTIONS: _refusedByPgBouncer, PATH = '', ...inherited } = process.env;
     // In a group of its own, it does not get a signal that is meant for the worker's group.
     this.#child = spawn('psql', ['-X', '-w', '-d', conninfo, '-f', '-', ...commands], {
@@ -60,7 +64,18 @@ export class Reopener {
     return this.#isRunning;
   }
 
-  /** Lets it open the pool. */
+  /** Sends the commands from this process, and waits for them. If that fails, the psql tries. */
+  async run(): Promise<void> {
+    const { login, name, commands } = this.#options;
+    await withConsole(login, name, async (client) => {
+      for (const command of commands) await askConsole(client, command);
+    }).then(
+      () => this.cancel(),
+      () => this.release(),
+    );
+  }
+
+  /** Lets the psql send the commands. */
   release(): void {
     this.#isRunning = false;
     this.#child.stdin?.end();
