@@ -381,7 +381,11 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),
-    proxies: new ProxyWatch({ ...common, onChange: () => void parts.logins.publish() }),
+    proxies: new ProxyWatch({
+      ...common,
+      poolsNeedingModule: () => parts.pools.needingModule,
+      onChange: () => void parts.logins.publish(),
+    }),
     readiness: new ReadinessWatch({
       ...common,
       registry: () => worker.registry,

@@ -71,6 +71,19 @@ export function loadsGuardingGate(binDirectory: string, setting: SettingOf): boo
   );
 }
 
+/** Whether the next start loads a module that serves pools. A library that cannot be examined gets the benefit of the doubt. */
+export function poolModuleAtStart(
+  binDirectory: string,
+  setting: SettingOf,
+): 'loads' | 'unnamed' | 'not-installed' {
+  const list = setting(preloadSetting) ?? '';
+  if (loadsGate(list) && !namesGate(list)) return 'loads';
+  const library = gateLibrary(binDirectory, setting);
+  if (library !== 'unknown' && gateLibrary(binDirectory, setting, 'pg_keeper.pool_version') !== 'installed')
+    return 'not-installed';
+  return namesGate(list) ? 'loads' : 'unnamed';
+}
+
 /** True if the server would not start, because its configuration names the library and this host lacks it. */
 export function lacksNamedGate(binDirectory: string, setting: SettingOf): boolean {
   return namesGate(setting(preloadSetting)) && gateLibrary(binDirectory, setting) === 'missing';

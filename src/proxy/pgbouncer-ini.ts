@@ -1,7 +1,9 @@
 /** Writes the files of a PgBouncer in front of HAProxy's write port. Pure. */
+
 import { poolAuthDatabase, poolAuthQuery, poolRole } from '../postgres/upkeep/pool-login.js';
 import { poolKeepaliveLines } from '../settings/keepalives.js';
 import { type Endpoint, waitMsOf } from './haproxy-cfg.js';
+import { connectQuery } from './pool-session.js';
 
 /** An older one knows neither prepared statements in transaction mode nor all of these settings. */
 export const oldestPgBouncer = '1.22';
@@ -39,6 +41,8 @@ export interface PoolPlan {
   /** Also takes passwords that are stored as MD5. */
   readonly takesMd5: boolean;
   readonly tls: PoolTls | null;
+  /** The value of track_extra_parameters. */
+  readonly tracked: string;
   /** T. */
   readonly failoverMs: number;
 }
@@ -65,7 +69,8 @@ export function pgbouncerIni(plan: PoolPlan): string {
 ; It needs PgBouncer ${oldestPgBouncer} or newer.
 
 [databases]
-* = host=${plan.entryHost ?? target.host} port=${target.port} auth_user=${poolRole}
+; With connect_query, the server's module pg_keeper keeps the clients apart. A server without it ends the session.
+* = host=${plan.entryHost ?? target.host} port=${target.port} auth_user=${poolRole} connect_query='${connectQuery(plan.tracked)}'
 ; The lookup of passwords has its own sessions, so a busy database blocks no login.
 ${poolAuthDatabase} = host=${target.host} port=${target.port} dbname='${plan.database.replaceAll("'", "''")}' pool_size=2
 
@@ -78,8 +83,8 @@ unix_socket_dir =
 pool_mode = transaction
 admin_users = ${poolRole}
 max_prepared_statements = 200
-; JDBC sends this parameter.
-ignore_startup_parameters = extra_float_digits
+; These settings follow each client. The list must fit connect_query, so change it only with --set. That needs a restart.
+track_extra_parameters = ${plan.tracked}
 ; Each client needs an open file.
 max_client_conn = 800
 

@@ -4,9 +4,6 @@
  */
 import { wrongUsage } from '../terminal/exit-codes.js';
 
-/** The first version of the module that knows pooled sessions. */
-export const poolModuleVersion = 7;
-
 /**
  * PgBouncer refuses a login that gives any other setting, except its own five, such as TimeZone. The module has the
  * same list, in pool_carrier.c, because PgBouncer cannot send a connect_query of over 500 bytes.

@@ -15,9 +15,3 @@ export function settingLines(texts: readonly string[]): readonly string[] {
     return `${name.toLowerCase()} = ${value.trim()}\n`;
   });
 }
-
-/**
- * A pool of release 0.5.0 goes on without this. Compose and the chart have their own copy. The reset keeps prepared
- * statements and session locks, and runs only with server_reset_query_always.
- */
-export const mildReset = 'server_reset_query=RESET ALL; RESET ROLE';

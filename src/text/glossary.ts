@@ -24,7 +24,7 @@ export const glossary: readonly Term[] = [
   ),
   term(
     'commit gate',
-    "pgkeeper's optional [module inside PostgreSQL](gate.md). The commit gate rejects commits on a server that has lost the right to be master. It works even if the pgkeeper worker has died.",
+    "Part of pgkeeper's [module inside PostgreSQL](gate.md), which is optional unless you use connection pools. The commit gate rejects commits on a server that has lost the right to be master. It works even if the pgkeeper worker has died.",
     ['gate'],
   ),
   term(

@@ -1,5 +1,7 @@
 /** Tells an operator that the files of `proxy-config` no longer fit the cluster, and how to repair a pool. */
 
+import type { Platform } from './platform-advice.js';
+import { lacksPoolModule, loadModuleFix, poolModule } from './pool-module-advice.js';
 import { shellWord } from './shell-word.js';
 
 /** The command remembers its options, so this line also renews a pool. */
@@ -9,14 +11,21 @@ export function staleProxyAdvice(what: string): string {
   return `If clients use an HAProxy that no worker keeps current, it may not know ${what} yet. Then, ${renewProxies}`;
 }
 
-export const poolPathFix =
+const poolPathFix =
   "see that its HAProxy runs and knows the master, and that a client rule admits the role pgkeeper_pool; except in containers, run on the pool's host: pgkeeper proxy-config --pooler --install";
 
 /** The beginning of a cause, which the address follows. */
 export const noRuleForPool = 'the client rules admit no application from its address';
 
-export const poolRuleFix =
+const poolRuleFix =
   "add a rule for that address to the file of your client rules, and run: pgkeeper hba --file FILE. The servers see the pool's address, and not that of the application";
+
+/** `cause` says why the clients of a pool do not reach the master. */
+export function poolFixFor(cause: string, master: string | null, platform: Platform): string {
+  if (cause.includes(lacksPoolModule))
+    return `switch over to a node that has the module, or ${loadModuleFix([master ?? 'the master'], platform)}`;
+  return cause.includes(noRuleForPool) ? poolRuleFix : poolPathFix;
+}
 
 /** A shell line that sends a command to the console of a pool of pgkeeper. `address` is its host and port. */
 export function consoleLine(address: string, command: string): string {
@@ -27,10 +36,12 @@ export function consoleLine(address: string, command: string): string {
 /** Why a switchover to that node is refused. `proxies` names those that reach the present master. */
 export function cutOffRefusal(unreached: {
   readonly node: string;
-  readonly cause: 'unlisted' | 'listener' | 'server';
+  readonly cause: 'unlisted' | 'listener' | 'server' | 'module';
   readonly proxies: string;
 }): string {
   const { node, cause, proxies } = unreached;
+  if (cause === 'module')
+    return `${node} has not loaded ${poolModule}, so the clients of the pool ${proxies} would be cut off; repair that as pgkeeper check says, or run: pgkeeper switchover ${node} --force`;
   const fault = {
     unlisted: `does not know ${node}`,
     listener: `does not reach the HTTP listener of ${node}`,

@@ -26,7 +26,6 @@ import { measureLostPool } from './lost-pool.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
 import { Comparison } from './peers/comparison.js';
 import { measurePeers, peerParts } from './peers/schedule.js';
-import { measurePoolReset } from './pool-reset.js';
 import { measureRandomFaults } from './random-faults.js';
 import { measureDetection, measureRelease } from './release.js';
 import { measureRestore } from './restore.js';
@@ -95,7 +94,6 @@ const cases = {
     what: "whether a later commit can be restored after the master's host is lost under bulk writes",
   },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
-  reset: { runs: 3, what: "what the reset of a pool's sessions costs" },
   path: {
     runs: 7,
     what: 'three proxies with pools: their idle CPU, the wait in a crash and a switchover, and pgbench, against none',
@@ -280,11 +278,6 @@ for (const nodes of [3, 2])
   );
 await run(['archive'], measureLostHosts, () => whyNoPgBackRest() || null);
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);
-await run(
-  ['reset'],
-  async (runs) => measurePoolReset(await site.managed(), runs),
-  () => whyMissing('haproxy', 'pgbouncer-13'),
-);
 await run(
   ['path'],
   (runs) => measureClientPath(site, runs),

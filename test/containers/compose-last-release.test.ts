@@ -44,6 +44,7 @@ test('the nodes of 0.9.0 are replaced behind the old pool without an error', (co
 
 test('the new pool hides a switchover, and check passes', (context) =>
   project.withLogs(async () => {
+    await assert.rejects(project.exec('n1', 'pgkeeper', 'check'));
     await project.compose('up', '--wait', '--no-deps', 'pool');
     assert.equal(await project.inspect('pool', '{{.Config.Image}}'), project.image);
     await project.untilPoolIsListed(true);

@@ -7,14 +7,7 @@ import { namespace, Release } from '../support/kubernetes-release.js';
 import { type Application, applicationSql, errorsDuring } from '../support/pool-client.js';
 import { withLogs } from '../support/safety.js';
 
-// The pools of 0.5.0 have PgBouncer's own defaults.
-for (const [release, hasLimits] of [
-  ['0.5.0', false],
-  ['0.6.0', true],
-  ['0.7.0', true],
-  ['0.8.0', true],
-  ['0.9.0', true],
-] as const)
+for (const release of ['0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'])
   describe(`the chart of ${release}`, { concurrency: false }, () => {
     let kubernetes: Kubernetes;
     let db: Release;
@@ -42,7 +35,7 @@ for (const [release, hasLimits] of [
     });
     after(() => kubernetes?.box.stop());
 
-    test('the nodes and pools are replaced without a lost row, and the pools keep their settings', async (context) => {
+    test('the nodes and pools are replaced without a lost row, and the pools get their limit', async (context) => {
       assert.equal(await version(), release);
       await errorsDuring(context, application, async () => {
         await db.reuseValues(`pooler.image=${imageName()}`);
@@ -58,7 +51,6 @@ for (const [release, hasLimits] of [
       const pools = JSON.stringify(await db.pods('pool'));
       assert.ok(pools.includes(imageName()));
       assert.ok(pools.includes('POOL_SESSIONS'));
-      assert.equal(pools.includes('server_reset_query'), hasLimits);
     });
 
     test('the new pools hide a switchover, and check passes', async (context) => {

@@ -28,4 +28,11 @@ testGrowth(`the guide of ${lastRelease}, and the upgrade`, async ({ cluster, loa
     `pgkeeper migrate && ${asPostgres} psql -v role=pgkeeper -f /usr/share/pgkeeper/grants.sql`,
   );
   await master.run('pgkeeper restart');
+  const checked = await master.attempt('pgkeeper check');
+  assert.match(checked.text.replace(/\s+/g, ' '), /can pass one client's settings on to another/);
+  // The restart of a pool disconnects its clients.
+  await load.stop();
+  for (const host of cluster.hosts) await host.run(manualBlock('upgrade.md', '--install --restart'));
+  await master.run('pgkeeper check');
+  for (const host of cluster.hosts) load.add(host);
 });

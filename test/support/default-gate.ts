@@ -38,6 +38,9 @@ export function gateOptions(installation: PostgresInstallation, given: readonly 
   return folder === null ? [] : ['--set', `dynamic_library_path=${folder}:$libdir`];
 }
 
+/** `run` loads the module by itself only from $libdir, where the image has it. */
+export const loadsModule = ['--set', `${preloadSetting}=pg_keeper`];
+
 interface Queryable {
   query(sql: string): Promise<unknown>;
 }

@@ -37,6 +37,12 @@ export class RegistryServers {
   readonly folder = makeTestFolder();
   readonly #servers = new Map<string, TestServer>();
 
+  readonly #settings: Readonly<Record<string, string>>;
+
+  constructor(settings: Readonly<Record<string, string>> = {}) {
+    this.#settings = settings;
+  }
+
   /** The first name is the master. */
   async create(names: readonly string[]): Promise<void> {
     const [first = '', ...others] = names;
@@ -76,6 +82,7 @@ export class RegistryServers {
       wal_retrieve_retry_interval: '100ms',
       max_prepared_transactions: '1',
       fsync: 'off',
+      ...this.#settings,
     };
     const port = await freePort(host);
     const server = new TestServer({ name, folder: this.folder, port, host, installation, settings });

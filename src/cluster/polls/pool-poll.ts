@@ -19,13 +19,16 @@ import {
   poolAuthDatabase,
   withPoolPassword,
 } from '../../postgres/upkeep/pool-login.js';
+import { moduleVersionSql, servesPools } from '../../postgres/upkeep/pool-module.js';
 import { pastCachedError } from '../../postgres/upkeep/pool-path.js';
 import { resolveAddresses } from '../../settings/hba/known-logins.js';
 import type { LoadedSettings } from '../../settings/load.js';
 import { loadSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { lacksPoolModule } from '../../text/pool-module-advice.js';
 import { loadRequestOf } from '../connection/settings-options.js';
+import { needsModule } from './pool-safety.js';
 import { readFailureOf } from './read-failure.js';
 
 export interface PoolPoll {
@@ -108,18 +111,19 @@ function askThroughPool<Row>(
 }
 
 async function whyNoPath(login: string, database: string, master: string | null): Promise<string | null> {
-  const sql = `select pg_is_in_recovery() as "isStandby", nullif(current_setting('pg_keeper.node_name', true), '') as name`;
+  const sql = `select pg_is_in_recovery() as "isStandby", nullif(current_setting('pg_keeper.node_name', true), '') as name, ${moduleVersionSql} as version`;
   const databases = await show<PoolDatabase>(login, 'DATABASES');
   const cause = areLookupsPaused(databases) ? await closureCause(login) : null;
   if (cause !== null) return `it is closed to new clients until it works again: ${cause}`;
   const closed = databases.find(({ paused, disabled }) => Number(paused) || Number(disabled));
   if (closed !== undefined)
     return `its database ${closed.name} is ${Number(closed.paused) ? 'paused; RESUME it' : 'disabled; ENABLE it'}`;
-  return askThroughPool<{ isStandby: boolean; name: string | null }>(login, database, databases, sql).then(
-    ({ isStandby, name }) =>
-      isStandby || (name ?? master) !== master ? `it leads to ${name ?? 'a standby'}` : null,
-    maskedMessageOf,
-  );
+  type Row = { isStandby: boolean; name: string | null; version: string | null };
+  return askThroughPool<Row>(login, database, databases, sql).then(async ({ isStandby, name, version }) => {
+    if (isStandby || (name ?? master) !== master) return `it leads to ${name ?? 'a standby'}`;
+    // The lookup of passwords works on any server, and the clients' sessions do not.
+    return !servesPools(version) && (await needsModule(login)) ? `${master} ${lacksPoolModule}` : null;
+  }, maskedMessageOf);
 }
 
 /** The address from which the master sees that pool connect. Null if the pool does not reach it. */

@@ -3,8 +3,9 @@
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
+import { localPlatform } from '../../process/platform.js';
 import { printStderr } from '../../terminal/output.js';
-import { poolPathFix } from '../../text/proxy-advice.js';
+import { poolFixFor } from '../../text/proxy-advice.js';
 import { type PoolPoll, pathProblem } from '../polls/pool-poll.js';
 
 /** Says whether each pool reaches the new master. Returns the printed warnings. */
@@ -21,7 +22,7 @@ export async function verifyPools(
       printStderr(
         problem === null
           ? `the pool ${formatHostPort(login)} reaches ${target}`
-          : `warning: ${problem}; ${poolPathFix}`,
+          : `warning: ${problem}; ${poolFixFor(problem, target, localPlatform())}`,
       );
       return problem ?? [];
     });

@@ -22,7 +22,7 @@ export interface Comparison {
   readonly failoverMs: number;
 }
 
-type Cause = UnreachedNode['cause'];
+type Cause = Exclude<UnreachedNode['cause'], 'module'>;
 
 interface Doubt {
   readonly since: number;

@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import type pg from 'pg';
 import { failoverTimeMs, type Voter } from '../../core/model/types.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import {
@@ -11,6 +12,7 @@ import {
   type UnreachedNode,
   type WorkerReport,
 } from '../../postgres/reports/worker-report.js';
+import { readModuleVersion, servesPools } from '../../postgres/upkeep/pool-module.js';
 import { coreSettingsOf, type Settings } from '../../settings/settings.js';
 import { cutOffRefusal } from '../../text/proxy-advice.js';
 import type { Worker } from '../../worker/worker.js';
@@ -28,6 +30,8 @@ export interface ProxyWatchOptions {
   readonly worker: Worker;
   readonly settings: () => Settings;
   readonly situation: () => Situation;
+  /** The pools that serve only from a server with the module. */
+  readonly poolsNeedingModule: () => readonly string[];
   readonly onChange: () => void;
 }
 
@@ -39,6 +43,8 @@ interface Peer {
   comparedAt: number;
   /** This worker's proxies and their files at that time. */
   comparedWith: string;
+  /** A server loads its module at its start, so the answer holds as long as the session. */
+  module?: { readonly client: pg.Client; readonly servesPools: boolean } | undefined;
 }
 
 export class ProxyWatch {
@@ -112,7 +118,13 @@ export class ProxyWatch {
     const { nodeName, worker, settings, situation } = this.#options;
     const { node, session, reach } = peer;
     peer.isBusy = true;
-    const report = await session.run(node.conninfo, timeoutMs, readWorkerReport).catch(() => null);
+    const read = async (client: pg.Client): ReturnType<typeof readWorkerReport> => {
+      if (peer.module?.client !== client && situation().isMaster)
+        peer.module = { client, servesPools: servesPools(await readModuleVersion(client)) };
+      return readWorkerReport(client);
+    };
+    const report = await session.run(node.conninfo, timeoutMs, read).catch(() => null);
+    if (session.conninfo === null) peer.module = undefined;
     peer.isBusy = false;
     const registered = worker.registry?.nodes ?? [];
     if (report === null) reach.reset();
@@ -130,6 +142,13 @@ export class ProxyWatch {
     if (!isNeededSoon || ![...this.#peers.values()].includes(peer)) session.end();
   }
 
+  #unreachedOf({ node, reach, module }: Peer): readonly UnreachedNode[] {
+    const { situation, poolsNeedingModule } = this.#options;
+    const pools = module?.servesPools === false && situation().isMaster ? poolsNeedingModule() : [];
+    if (pools.length === 0) return reach.unreached;
+    return [...reach.unreached, { node: node.name, cause: 'module', proxies: pools.join(', ') }];
+  }
+
   #publish(): void {
     const { nodeName, worker, onChange } = this.#options;
     const ids = this.lists.running.map(idOf).sort();
@@ -138,7 +157,7 @@ export class ProxyWatch {
       proxyGaps: this.lists.gaps(worker.registry?.nodes ?? [], nodeName),
       heardProxies:
         worker.registry === null ? undefined : { ids, isComplete: hasListened && ids.length < maxProxies },
-      unreached: [...this.#peers.values()].flatMap(({ reach }): readonly UnreachedNode[] => reach.unreached),
+      unreached: [...this.#peers.values()].flatMap((peer) => this.#unreachedOf(peer)),
     };
     if (isDeepStrictEqual(report, this.report)) return;
     this.report = report;

@@ -47,8 +47,8 @@ export interface HeardProxies {
 /** Another node that some of a worker's proxies do not reach. */
 export interface UnreachedNode {
   readonly node: string;
-  /** Their files lack the node, or they do not reach its HTTP listener, or its PostgreSQL port. */
-  readonly cause: 'unlisted' | 'listener' | 'server';
+  /** Their files lack the node, or they do not reach its HTTP listener or its PostgreSQL port, or they are pools and need the module there. */
+  readonly cause: 'unlisted' | 'listener' | 'server' | 'module';
   /** Their names, for a sentence. */
   readonly proxies: string;
 }

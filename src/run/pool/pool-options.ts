@@ -3,6 +3,7 @@
 import { join, resolve } from 'node:path';
 import { type PoolTls, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
 import { limitLines, poolEntryHost } from '../../proxy/pool-limits.js';
+import { safeSettings } from '../../proxy/pool-safety.js';
 import { settingLines } from '../../proxy/pool-settings.js';
 import { parseListenAddress } from '../../settings/http.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
@@ -58,6 +59,7 @@ export function formatIni(flags: PoolFlags, folder: string): string {
   if (target === undefined || more.length > 0)
     throw wrongUsage("--target takes one address: HAProxy's write port");
   const sessions = sessionsOf(flags);
+  const { tracked, lines } = safeSettings(settingLines(flags.set ?? []));
   const ini = pgbouncerIni({
     heading: ['Written by "pgkeeper run-pool" at each start.'],
     listen: listenerOf(flags),
@@ -67,8 +69,9 @@ export function formatIni(flags: PoolFlags, folder: string): string {
     userlistFile: userlistIn(folder),
     takesMd5: false,
     tls: tlsOf(flags),
+    tracked,
     failoverMs,
   });
   const limits = sessions === null ? '' : limitLines(sessions, failoverMs);
-  return [ini, '\n', limits, ...settingLines(flags.set ?? [])].join('');
+  return [ini, '\n', limits, ...lines].join('');
 }

@@ -1,5 +1,7 @@
 /** `init --pooler --repository`: the pool and the backups of a cluster's first host. */
+
 import { basename } from 'node:path';
+import { nodesWithoutPoolModule } from '../../cluster/polls/pool-safety.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
 import { formatHostSetup, type HostPart, hostSetupSetting } from '../../settings/host-setup.js';
@@ -11,8 +13,11 @@ import { type RepositoryFlags, s3Flags } from '../backup/s3-options.js';
 import { nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
 import type { Step } from '../host/plan.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
+import type { GatePlan } from '../node/gate-setting.js';
 import { directoryAt, isRunning, type LocalServer } from '../node/local-server.js';
+import { registeredCluster } from '../proxy/inspect.js';
 import { planNodePool } from '../proxy/node-pool.js';
+import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../proxy/pool-module.js';
 import { hasNoClients } from './client-networks.js';
 import { planFirstBackups } from './first-backups.js';
 import { type FirstSettings, firstSettings } from './first-settings.js';
@@ -49,6 +54,7 @@ export interface FirstHost {
   readonly settings: SettingValues;
   readonly networks: readonly string[];
   readonly address: string;
+  readonly forPools: GatePlan['forPools'];
 }
 
 /** Null if the flags ask for nothing. */
@@ -96,6 +102,7 @@ export async function planFirstHost(
   const host = { ...findLocalHost(options.dataDirectory), directory };
   const found = new Refusals();
   const pool = parts.includes('pool') ? await found.gather(() => planPool(node, options)) : null;
+  if (parts.includes('pool')) await found.gather(() => refuseMissingModule(node));
   if (given !== null) await found.gather(() => refuseMissingTool(host));
   found.complete({}, 'this init');
   const added = Object.keys(request.added);
@@ -136,6 +143,14 @@ function hasOtherNodes(directory: DataDirectory, login: Login): Promise<boolean>
       (await has('select from pgkeeper.node_info offset 1'))
     );
   });
+}
+
+async function refuseMissingModule({ server, directory, login, forPools }: FirstHost): Promise<void> {
+  refuseHostWithoutModule(server.binDirectory, forPools);
+  if (directory !== null && isRunning(directory.path) && (await hasOtherNodes(directory, login)))
+    refuseNodesWithoutModule(
+      nodesWithoutPoolModule(await withSuperuser(directory, login, registeredCluster)),
+    );
 }
 
 async function planPool(

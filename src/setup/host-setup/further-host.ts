@@ -1,12 +1,16 @@
 /** `join`: the pool and the backups that pg_keeper.host_setup asks for on each new host. */
+
 import { withSession } from '../../cluster/connection/session.js';
 import { parseTarget } from '../../postgres/client/connect.js';
+import { readModuleVersion, servesPools } from '../../postgres/upkeep/pool-module.js';
 import type { HostPart } from '../../settings/host-setup.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
 import { workerLoginOf } from '../backup/local-host.js';
+import type { GatePlan } from '../node/gate-setting.js';
 import type { LocalServer } from '../node/local-server.js';
 import { type PoolPlan, planNodePool } from '../proxy/node-pool.js';
+import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../proxy/pool-module.js';
 import {
   type FurtherBackups,
   type FurtherNode,
@@ -17,6 +21,7 @@ import { noHostSetup, refuseMissingTool, refusePoolWithoutWorker } from './host-
 
 export interface FurtherHost extends FurtherNode {
   readonly server: LocalServer;
+  readonly forPools: GatePlan['forPools'];
 }
 
 export interface FurtherHostOptions extends SecretFlags {
@@ -37,6 +42,7 @@ export async function planFurtherHost(
   try {
     const found = new Refusals();
     const pool = parts.includes('pool') ? await found.gather(() => planPool(node, options)) : null;
+    if (parts.includes('pool')) await found.gather(() => refuseMissingModule(node));
     if (parts.includes('backups')) await found.gather(() => refuseMissingTool(node.host));
     found.complete({}, 'this join');
     const backups = parts.includes('backups') ? await planFurtherBackups(node, options) : nodeOnly;
@@ -55,6 +61,19 @@ export async function planFurtherHost(
       error.failureCode,
     );
   }
+}
+
+/** `join` restarts its own server for the module, unless that is the master. */
+async function refuseMissingModule({ server, master, others, forPools }: FurtherHost): Promise<void> {
+  refuseHostWithoutModule(server.binDirectory, forPools);
+  const nodes = [master, ...others.filter(({ name }) => name !== master.name)];
+  const lacking = nodes.map(({ name, conninfo }) =>
+    withSession(conninfo, ({ client }) => readModuleVersion(client)).then(
+      (version) => (servesPools(version) ? [] : [name]),
+      () => [],
+    ),
+  );
+  refuseNodesWithoutModule((await Promise.all(lacking)).flat());
 }
 
 async function planPool(

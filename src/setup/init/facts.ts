@@ -4,6 +4,7 @@ import type pg from 'pg';
 import { ownUseSql, type ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { type ForeignRows, isOwnRegistrySql, readForeignRows } from '../../postgres/registry/foreign-rows.js';
 import { type InstalledSchema, installedSchema } from '../../postgres/registry/schema-version.js';
+import { moduleVersionSql } from '../../postgres/upkeep/pool-module.js';
 import { neededOn } from '../../settings/cluster/needs.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { SettingValues } from '../host/options.js';
@@ -25,6 +26,7 @@ export interface MasterFacts {
   readonly isRegistryForeign?: boolean;
   readonly foreignRows?: ForeignRows | null;
   readonly hasDblink: boolean;
+  readonly moduleVersion?: string | null;
   readonly slots: readonly { readonly name: string; readonly active: boolean }[];
   readonly use: Omit<ServerUse, 'nodes' | 'workerSessions'>;
   readonly roleHasPassword: boolean;
@@ -36,6 +38,7 @@ const factsSql = `select pg_is_in_recovery() as "isStandby",
   (select json_object_agg(name, json_build_object('setting', setting, 'source', source, 'context', context))
     from pg_settings) as settings,
   exists (select from pg_available_extensions where name = 'dblink') as "hasDblink",
+  ${moduleVersionSql} as "moduleVersion",
   (select coalesce(json_agg(json_build_object('name', slot_name, 'active', active)), '[]') from pg_replication_slots) as slots,
   (select to_json(u) from (select ${ownUseSql}) u) as use,
   exists (select from pg_authid where rolname = $1 and rolpassword is not null) as "roleHasPassword",

@@ -8,6 +8,7 @@ import { isKnownMajor } from '../../core/formats/postgres-versions.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
+import { servesPools } from '../../postgres/upkeep/pool-module.js';
 import { type DataDirectory, resolveDataPath } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
@@ -62,7 +63,7 @@ import {
 import { type Login, withSuperuser } from '../host/superuser.js';
 import { portInUse } from '../host/used-port.js';
 import { managersSlot, readInheritance } from '../node/former-manager.js';
-import { gateAtRestartNote, planGate } from '../node/gate-setting.js';
+import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
 import { planServices } from '../units/services.js';
 import { checksumsSetting, mayEnableChecksums } from './checksums.js';
@@ -98,6 +99,7 @@ export interface PreparedInit extends ServerPart {
   readonly trial: InitValidation;
   readonly gateAdvice: readonly string[];
   readonly isGatePending: boolean;
+  readonly forPools: GatePlan['forPools'];
   readonly networks: readonly string[];
   readonly passfile: string;
   readonly password: string;
@@ -199,7 +201,10 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const gate = planGate({ dataDirectory, binDirectory }, directory?.contents.entries ?? [], request.settings);
   const isGatePending =
     gate.loads && facts !== null && !loadsGate(facts.settings[preloadSetting]?.setting ?? '');
-  const restarts = part.restartFor.length > 0 || options.restart === true;
+  // With further nodes, that takes `pgkeeper restart`.
+  const restartsForPool =
+    options.pooler === true && facts !== null && facts.nodes.length < 2 && !servesPools(facts.moduleVersion);
+  const restarts = part.restartFor.length > 0 || options.restart === true || restartsForPool;
   const enablesChecksums =
     isAdopted &&
     restarts &&
@@ -212,7 +217,10 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       : noSizing;
   const resized = facts !== null && 'shared_buffers' in memory.sizes ? ['shared_buffers'] : [];
   const restartFor = [
-    ...new Set([...part.restartFor, ...(isGatePending && restarts ? [preloadSetting] : [])]),
+    ...new Set([
+      ...part.restartFor,
+      ...((isGatePending && restarts) || restartsForPool ? [preloadSetting] : []),
+    ]),
     ...(restarts ? resized : []),
     ...(enablesChecksums ? [checksumsSetting] : []),
   ];
@@ -276,6 +284,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     trial,
     gateAdvice: gate.advice,
     isGatePending: isGatePending && !restarts,
+    forPools: gate.forPools,
     networks: place.networks,
     passfile,
     password,

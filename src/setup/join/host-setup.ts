@@ -1,7 +1,10 @@
 /** `pgkeeper join`: decides whether this host gets a pool and backups, and what that means for its node. */
+
 import { dirname } from 'node:path';
+import { readModuleVersion, servesPools } from '../../postgres/upkeep/pool-module.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { findDataDirectory } from '../../process/data-directory.js';
+import { preloadSetting } from '../../process/gate-library.js';
 import { localPlatform } from '../../process/platform.js';
 import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { type HostPart, hostSetupSetting, parseHostSetup } from '../../settings/host-setup.js';
@@ -9,6 +12,7 @@ import { wrongUsage } from '../../terminal/exit-codes.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { settingNames } from '../backup/settings.js';
 import type { SettingValues } from '../host/options.js';
+import { withSuperuser } from '../host/superuser.js';
 import type { FurtherBackups, SecretFlags } from '../host-setup/further-backups.js';
 import { type FurtherHost, nodeOnly, planFurtherHost } from '../host-setup/further-host.js';
 import { hasArchiver } from '../host-setup/host-plan.js';
@@ -47,7 +51,9 @@ export async function planJoinHost(ready: PreparedJoin, options: HostJoinOptions
     ]);
   if (parts.length === 0) return onlyNode;
   const node = furtherHostOf(ready, options.name);
-  const plan = { ...onlyNode, ...(await planFurtherHost(parts, node, options)) };
+  const further = await planFurtherHost(parts, node, options);
+  const restartFor = parts.includes('pool') ? await restartForModule(node) : [];
+  const plan = { ...onlyNode, ...further, restartFor };
   const isAdopted =
     !ready.copies && !ready.isRegistered && !isJoining(ready.server.dataDirectory, options.name);
   return isAdopted && parts.includes('backups') ? withArchiving(plan, ready, node) : plan;
@@ -65,6 +71,7 @@ function furtherHostOf(ready: PreparedJoin, name: string): FurtherHost {
     conninfo: withPassword(ready.conninfo, source.password),
     host: { dataDirectory, serverConfig: configFile, owner, directory, nodeName: name },
     server,
+    forPools: ready.forPools,
     settings: { ...(sockets === undefined ? {} : { unix_socket_directories: sockets }), ...ready.settings },
     master: { name: source.master.name, conninfo: source.session.conninfo },
     others: source.nodes
@@ -72,6 +79,19 @@ function furtherHostOf(ready: PreparedJoin, name: string): FurtherHost {
       .map((one) => ({ name: one.name, conninfo: withPassword(one.conninfo, source.password) })),
     systemIdentifier: ready.origin.systemIdentifier,
   };
+}
+
+/** A standby that runs already may not have loaded the module that its pool needs. */
+async function restartForModule({
+  host: { directory, owner },
+  server,
+}: FurtherHost): Promise<readonly string[]> {
+  if (directory === null || !isRunning(server.dataDirectory)) return [];
+  const login = { owner, username: undefined, dbname: 'postgres' };
+  if (servesPools(await withSuperuser(directory, login, ({ client }) => readModuleVersion(client))))
+    return [];
+  startNotes(await nextStartFaults(server), true);
+  return [preloadSetting];
 }
 
 async function withArchiving(
@@ -87,5 +107,5 @@ async function withArchiving(
   if (await hasArchiver(directory, { owner, username: undefined, dbname: 'postgres' }))
     return { ...plan, taken };
   startNotes(await nextStartFaults(server), true);
-  return { ...plan, taken, restartFor: ['archive_mode'] };
+  return { ...plan, taken, restartFor: [...plan.restartFor, 'archive_mode'] };
 }

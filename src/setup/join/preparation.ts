@@ -100,6 +100,7 @@ export interface PreparedJoin {
   /** A running standby does not listen at its address. */
   readonly needsRestart: boolean;
   readonly isGatePending: boolean;
+  readonly forPools: GatePlan['forPools'];
   /** The directory holds a running server that nobody has used, such as the one that Debian's package creates. */
   readonly replacesUnused: boolean;
   /** The directory holds a node that `pgkeeper stop` has stopped, whose worker still runs. */
@@ -286,6 +287,7 @@ async function decide(
     isRegistered: registered !== undefined,
     needsRestart,
     isGatePending,
+    forPools: gate.forPools,
     replacesUnused,
     endsWorker,
     lostRules: ready.rules.lostLines ?? [],

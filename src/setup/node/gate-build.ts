@@ -16,7 +16,7 @@ export function gateBuildCommands(binDirectory: string): readonly string[] {
 /** `libraries` is the server's shared_preload_libraries. */
 export function gateBuildAdvice(binDirectory: string, libraries: string): string {
   return [
-    'this host lacks the optional commit gate, which stops commits on a former master. To build it, run as root:',
+    'this host lacks the optional commit gate, which stops commits on a former master, and which connection pools need. To build it, run as root:',
     ...gateBuildCommands(binDirectory).map((line) => `    ${line}`),
     '  Once all nodes have joined and have it, run on one of them:',
     `    pgkeeper set ${shellWord(`${preloadSetting}=${withGate(libraries)}`)}`,

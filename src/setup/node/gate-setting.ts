@@ -7,6 +7,7 @@ import {
   gateLibrary,
   gateMissingNote,
   namesGate,
+  poolModuleAtStart,
   preloadSetting,
   withGate,
   withoutGate,
@@ -26,6 +27,7 @@ export interface GatePlan {
   readonly settings: SettingValues;
   /** The server will load the module at its next start. */
   readonly loads: boolean;
+  readonly forPools: ReturnType<typeof poolModuleAtStart>;
   readonly notes: readonly string[];
   /** How to build a missing module. It is for an operator on a host, and not for a container's log. */
   readonly advice: readonly string[];
@@ -48,6 +50,8 @@ export function planGate(
   const wanted = { installed: withGate(present), missing: withoutGate(present), unknown: present }[library];
   const notes = library === 'missing' && wanted !== present ? [gateMissingNote] : [];
   const advice = library === 'missing' ? [gateBuildAdvice(binDirectory, present)] : [];
+  const forPoolsWith = (list: string): GatePlan['forPools'] =>
+    poolModuleAtStart(binDirectory, (name) => (name === preloadSetting ? list : setting(name)));
   // Both of these override the block.
   const owner = readFileOrEmpty(join(dataDirectory, 'postmaster.opts')).includes(preloadSetting)
     ? "the server's command line"
@@ -57,6 +61,7 @@ export function planGate(
     return {
       settings: {},
       loads: false,
+      forPools: forPoolsWith(present),
       notes: library === 'installed' && wanted !== present ? [note] : notes,
       advice,
     };
@@ -64,7 +69,7 @@ export function planGate(
   // The block of an earlier run, or of the master, may have an older list. It must not come back into force.
   const hasOlderList = lists.slice(0, -1).some(({ value }) => namesGate(value));
   const settings = wanted !== present || hasOlderList ? { [preloadSetting]: wanted } : {};
-  return { settings, loads: library === 'installed', notes, advice };
+  return { settings, loads: library === 'installed', forPools: forPoolsWith(wanted), notes, advice };
 }
 
 /** Removes a line that only repeats the list before it, because it would hide later changes of that list. */

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
+import { trackedSetting } from '../../postgres/upkeep/pool-module.js';
 import { type Account, lookUpAccount } from '../../process/accounts.js';
 import type { Access } from '../../process/files/access.js';
 import { makeFolder, removeEntry, replaceFile } from '../../process/files/durable.js';
@@ -27,7 +28,7 @@ import {
   sessionsPerPool,
 } from '../../proxy/pool-limits.js';
 import { iniSettings } from '../../proxy/pool-reload.js';
-import { mildReset, settingLines } from '../../proxy/pool-settings.js';
+import { safeSettings } from '../../proxy/pool-safety.js';
 import { splitConsoles } from '../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
@@ -40,6 +41,8 @@ export interface Written {
   readonly files: readonly string[];
   /** The files that had another content before, so that a running program must load them again. */
   readonly changed: readonly string[];
+  /** A reload of a PgBouncer that runs with the former file would not be enough. */
+  readonly needsPoolRestart: boolean;
   /** The copies of files that were edited, or may have been. */
   readonly copies: readonly string[];
   /** Null without a pool. */
@@ -131,6 +134,7 @@ export function planFiles(
         userlistFile,
         takesMd5: takesMd5(facts),
         tls,
+        tracked: safeSettings(request.poolLines).tracked,
         failoverMs,
       }) +
         (managed === null ? `\n${limitLines(sessions, failoverMs)}` : '') +
@@ -170,6 +174,7 @@ export function planFiles(
     copies: copies.map(({ path }) => path),
     files: files.map(({ path }) => path),
     changed: changed.map(({ path }) => path),
+    needsPoolRestart: changed.some(({ before, text }) => trackedOf(before) !== trackedOf(text)),
     pool,
     contents,
     managed,
@@ -197,6 +202,8 @@ export function writeFiles({ folder }: ProxyRequest, { writes }: FilePlan): void
   }
 }
 
+const trackedOf = (ini: string): string | undefined => iniSettings(ini).get(trackedSetting);
+
 export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
 
 /** The pools that share max_connections, with this one. */
@@ -215,11 +222,8 @@ export function poolCountOf(
 
 /** In pgbouncer.ini, the last line for a name counts. */
 function furtherPoolLines(request: ProxyRequest, saved: Saved): string {
-  const { poolLines } = request;
+  const { lines } = safeSettings(request.poolLines);
   const isManaged = saved.installation?.managedBy !== undefined;
-  // PgBouncer's own reset would free session locks.
-  const resets = poolLines.some((line) => line.startsWith('server_reset_query_always'));
-  const lines = [...settingLines(saved.isOldPool && !resets ? [] : [mildReset]), ...poolLines];
   const included = isManaged
     ? `\n; The worker keeps this file current. Its lines replace those above.\n${includeLine}`
     : '';

@@ -2,6 +2,7 @@
 
 import { withSession } from '../../cluster/connection/session.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
+import { nodesWithoutPoolModule } from '../../cluster/polls/pool-safety.js';
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../terminal/output.js';
@@ -11,6 +12,7 @@ import { inspectCluster, registeredCluster } from './inspect.js';
 import { runInstall } from './install/install.js';
 import { consoleOf, manualNeedsOf, preparationsOf, registeredPools, registrationOf } from './needs.js';
 import { folderOf, type ProxyOptions, requestOf } from './options.js';
+import { refuseNodesWithoutModule } from './pool-module.js';
 import { renewPools } from './renew-pools.js';
 import { type Progress, report } from './report.js';
 import { readSaved, withGiven } from './saved-options.js';
@@ -47,9 +49,11 @@ export async function runProxyConfig(
     );
   const request = requestOf({ ...options, ...saved.options });
   const found = await asLogin(() =>
-    withSession(conninfo, async (session) =>
-      inspectCluster(session, await registeredCluster(session), request),
-    ),
+    withSession(conninfo, async (session) => {
+      const cluster = await registeredCluster(session);
+      if (request.poolPort !== null) refuseNodesWithoutModule(nodesWithoutPoolModule(cluster));
+      return inspectCluster(session, cluster, request);
+    }),
   );
   const written = planFiles(request, found, saved);
   writeFiles(request, written);

@@ -181,7 +181,10 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
   if (outcome === undefined) {
     section(`To start${where}:`, start);
     section('Or as services, as root:', install);
-    section('These files have changed, so running programs must load them again:', written.changed);
+    section(
+      `These files have changed, so running programs must load them again${written.needsPoolRestart ? '. PgBouncer needs a restart for that' : ''}:`,
+      written.changed,
+    );
   }
   const again =
     apply === true || outcome !== undefined
@@ -215,8 +218,7 @@ function poolNotes({ request, outcome, written: { pool } }: Result): readonly st
     ...(outcome === undefined
       ? [`needs PgBouncer ${oldestPgBouncer} or newer, for prepared statements`]
       : []),
-    'takes password logins of ordinary roles; superusers, LISTEN, SET and session locks need the other ports',
-    'passes a SET on to other clients, as that of pg_dump, unless you give --set server_reset_query_always=1',
+    'takes password logins of ordinary roles; superusers, LISTEN and session locks need the other ports',
     'needs pgkeeper proxy-config --renew-pools after a migration that changes columns',
     ...(tls
       ? [`${tls.isRequired ? 'requires TLS, as your client rules do' : 'offers TLS'}, with ${tls.certFile}`]

@@ -46,8 +46,6 @@ export interface Saved {
   /** The hashes of earlier versions. An installed copy may still be one of them. */
   readonly formerHashes: readonly string[];
   readonly installation: Installation | null;
-  /** The pool is from release 0.5.0, and gets no newer defaults. */
-  readonly isOldPool: boolean;
 }
 
 export function readSaved(folder: string): Saved {
@@ -55,13 +53,12 @@ export function readSaved(folder: string): Saved {
   const text = withoutByteOrderMark(readFileOrEmpty(path));
   if (text === '') return fromOldFiles(folder);
   try {
-    const { options, hashes, formerHashes = [], installation = null, isOldPool } = JSON.parse(text);
+    const { options, hashes, formerHashes = [], installation = null } = JSON.parse(text);
     return {
       options: { ...options },
       hashes: { ...hashes },
       formerHashes: [...formerHashes],
       installation,
-      isOldPool: isOldPool === true,
     };
   } catch (error) {
     throw refused(`${path} is damaged: ${messageOf(error)}`, [
@@ -93,7 +90,6 @@ function fromOldFiles(folder: string): Saved {
     hashes: {},
     formerHashes: [],
     installation: null,
-    isOldPool: found.pooler,
   };
 }
 

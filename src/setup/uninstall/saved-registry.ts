@@ -72,5 +72,8 @@ export async function witnessLeftovers(client: pg.Client): Promise<readonly stri
 /** A running pool still checks its clients' passwords with these objects. */
 export async function poolLeftovers(client: pg.Client): Promise<readonly string[]> {
   if ((await readPoolPassword(client)) === undefined) return [];
-  return [`the login of the pools stays. When no PgBouncer uses it, run: ${poolLoginRemoval}`];
+  return [
+    "the pools of pgkeeper stop working when this server restarts without the module pg_keeper. Before that, give their applications the server's own address",
+    `the login of the pools stays. When no PgBouncer uses it, run: ${poolLoginRemoval}`,
+  ];
 }

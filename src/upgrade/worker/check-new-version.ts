@@ -3,14 +3,18 @@
 import { join, resolve } from 'node:path';
 import pg from 'pg';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
+import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
+import { readModuleVersion, servesPools } from '../../postgres/upkeep/pool-module.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
-import { lacksNamedGate, preloadSetting } from '../../process/gate-library.js';
+import { lacksNamedGate, poolModuleAtStart, preloadSetting } from '../../process/gate-library.js';
 import { settingsOfServer } from '../../process/start-configuration.js';
 import { testStart } from '../../settings/cluster/test-start.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
+import { consolesSetting, splitConsoles } from '../../settings/pgbouncer.js';
 import { messageOf } from '../../text/error-text.js';
+import { poolModule } from '../../text/pool-module-advice.js';
 import { newIn } from '../host/folders.js';
 import { type CheckInput, type Findings, joinFindings } from '../host/host-report.js';
 import { runAt, type Workspace, withNewServer } from '../host/private-server.js';
@@ -47,6 +51,14 @@ export async function checkNewVersion(
   const changes = Object.entries(trial.plan.changes).map(([name, value]) => [name, value ?? ''] as const);
   const values = new Map([...settingsOfServer(directory.path), ...changes]);
   values.delete(droppedSetting);
+  if (
+    splitConsoles(values.get(consolesSetting) ?? '').some(isOwnPool) &&
+    poolModuleAtStart(target.binDirectory, (name) => values.get(name)) !== 'loads' &&
+    servesPools(await readModuleVersion(client))
+  )
+    return unusable(
+      `the pools need ${poolModule}, and PostgreSQL ${target.major} would not load it; install it for that version, and keep pg_keeper in ${preloadSetting}`,
+    );
   if (lacksNamedGate(target.binDirectory, (name) => values.get(name)))
     return unusable(
       `the commit gate is not installed for PostgreSQL ${target.major}; install it, or take pg_keeper out of ${preloadSetting}`,

@@ -5,7 +5,6 @@ import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { entryLine, poolEntryHost, sessionsPerPool } from '../../../src/proxy/pool-limits.js';
-import { mildReset } from '../../../src/proxy/pool-settings.js';
 import { misspeltVariables } from '../../../src/settings/misspellings.js';
 import {
   chart,
@@ -259,7 +258,6 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       assert.deepEqual(rulesIn(text), rulesIn(shippedConfig('haproxy.cfg')));
       assert.match(text, / \/primary\S+&permit=1&wait=%\[var\(proc.wait\)\]$/m);
     }
-    assert.ok(shippedConfig('container/pool').includes(mildReset));
   });
 
   test('the pools of Compose and of the chart get the same share of max_connections as those of hosts', () => {
@@ -293,9 +291,8 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(new RenderedChart(values, ['--set', changes]).manifest('StatefulSet', '-pool'), pools);
     assert.match(JSON.stringify(pools), /"passwords"/);
     assert.match(JSON.stringify(pools), /"items":\[\{"key":"pool-password","path":"password"\}\]/);
-    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-3), [
+    assert.deepEqual(rendered.container('pgbouncer').args?.slice(-2), [
       '--require-tls',
-      `--set=${mildReset}`,
       '--set=max_client_conn=1000000',
     ]);
     const variables = rendered.variables('postgres');

@@ -1,4 +1,5 @@
 /** `init --repository` and `join` with real pgBackRest: one command for each host. The pool needs systemd, so only its refusals are here. */
+
 import assert from 'node:assert/strict';
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -35,6 +36,7 @@ import {
 } from '../../support/backup-hosts.js';
 import { environment, type Outcome, program } from '../../support/command-line.js';
 import { gateOptions } from '../../support/default-gate.js';
+import { linkLibrariesWithoutGate } from '../../support/gate-module.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { installation, SetupHost } from '../../support/setup-host.js';
@@ -51,6 +53,10 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
   ].flatMap((one) => ['--set', one]);
   const init = (...more: string[]): Promise<Outcome> =>
     cluster.init('-D', etc(n1), '--repository', repository, ...more);
+  const withoutModule = [
+    '--set',
+    `dynamic_library_path=${linkLibrariesWithoutGate(installation, join(folder, 'without-module'))}`,
+  ];
   const joins = (host: SetupHost, ...more: string[]): Promise<Outcome> =>
     cluster.join(host, '-D', etc(host), ...more);
   const reportOf = async (outcome: Promise<Outcome>) => JSON.parse((await succeeds(outcome)).out);
@@ -143,6 +149,11 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     mkdirSync(repository);
     await fails(init(), 4, /must be restarted, for .*archive_mode/);
     await fails(init('--restart', '--pooler'), 4, /the pool needs a running worker/);
+    await fails(
+      init('--restart', '--pooler', ...withoutModule),
+      4,
+      /not installed on this host.*install-lib/s,
+    );
     await fails(init('--from-patroni', 'patroni.yml'), 2, /--repository cannot be used with --from-patroni/);
     await fails(cluster.init('-D', etc(n1), '--s3-region', 'here'), 2, /--s3-region needs --repository/);
     const planned = await reportOf(init('--dry-run', '--json'));
@@ -309,6 +320,11 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
         (await n4.query("select from pg_stat_replication where application_name = 'n3'")).length === 0,
     );
     await fails(joins(n3, '--from', `127.0.0.1:${cluster.portOf(n4)}`), 4, /the pool needs.*--node-only/s);
+    await fails(
+      joins(n3, '--from', `127.0.0.1:${cluster.portOf(n4)}`, ...withoutModule),
+      4,
+      /a pool needs the module.*--node-only/s,
+    );
     assert.ok(isUntouched(n3));
   });
 

@@ -292,9 +292,9 @@ describe('proxy-config --install', {
   cluster.step(
     'copies from the guide of 0.7.0 are taken over without a restart, but not after an edit',
     async () => {
-      const { options, hashes, isOldPool } = JSON.parse(host.read(savedFile) ?? '');
+      const { options, hashes } = JSON.parse(host.read(savedFile) ?? '');
       const ofFiles = { 'haproxy.cfg': hashes['haproxy.cfg'], 'pgbouncer.ini': hashes['pgbouncer.ini'] };
-      host.write(savedFile, JSON.stringify({ options, hashes: ofFiles, isOldPool }));
+      host.write(savedFile, JSON.stringify({ options, hashes: ofFiles }));
       // The copies stay behind the directory.
       await run(0, ['proxy-config', '--out', folder, '--max-lag', '2MB', '--set', 'max_db_connections=12']);
       const copy = host.read(ini) ?? '';

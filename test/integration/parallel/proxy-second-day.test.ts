@@ -216,11 +216,33 @@ describe('the second day of a proxy', {
     assert.deepEqual(await read(), [{ id: 1, note: null }]);
   });
 
-  cluster.step('with the reset, a SET reaches no other client, and a session lock stays', async () => {
-    await repeat('--set', 'server_reset_query_always=1');
+  cluster.step('no --set lets a SET reach another client', async () => {
+    const before = fileOf('pgbouncer.ini');
+    for (const bad of ['max_prepared_statements=0', "track_extra_parameters=a$$;'"])
+      assert.equal(
+        (await cluster.attempt(master, 'proxy-config', '--out', proxy.folder, '--set', bad)).code,
+        2,
+      );
+    assert.equal(fileOf('pgbouncer.ini'), before);
+    assert.match(
+      await repeat('--set', 'server_reset_query_always=1', '--set', 'track_extra_parameters=app.tenant'),
+      /PgBouncer needs a restart/,
+    );
+    proxy.signal('pgbouncer-13', 'SIGHUP');
+    await cluster.untilPrinted(
+      master,
+      'check',
+      /has not been restarted since track_extra_parameters was changed/,
+    );
     await restartPool();
-    await pooled(`select set_config('search_path', '', false), pg_advisory_lock(75)`);
-    assert.equal((await pooled(`select from orders, pg_locks where objid = 75`)).length, 1);
+    const client = await proxy.connect('app', { options: '-c app.tenant=7' });
+    await client.query(`select set_config('search_path', '', false)`);
+    const sql = `select current_setting('search_path') as path, coalesce(current_setting('app.tenant', true), '') as tenant`;
+    assert.deepEqual(await pooled(sql), [{ path: '"$user", public', tenant: '' }]);
+    assert.deepEqual((await client.query(sql)).rows, [{ path: '', tenant: '7' }]);
+    await client.end();
+    // The sessions for the lookup of passwords are not kept apart.
+    await assert.rejects(pooled('select', 'pgkeeper_auth'), /authentication failed/);
   });
 
   cluster.step('the dry run and the failure name an old transaction', async () => {

@@ -1,4 +1,5 @@
 /** Pools of `pgkeeper run-pool` die, break, are replaced and are scaled down, beside three nodes of `pgkeeper run`. */
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,6 +12,7 @@ import { haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, program, shortUpkeep } from '../../support/command-line.js';
+import { loadsModule } from '../../support/default-gate.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import type { RunNode } from '../../support/run-node.js';
 import { whyMissing } from '../../support/shipped-config.js';
@@ -39,6 +41,7 @@ describe('the findings about pools in containers', {
     };
     void node.start(
       variables,
+      ...loadsModule,
       '--set',
       'pg_keeper.event_mode=pager',
       '--set',

@@ -1,4 +1,5 @@
 /** Client rules change under `pgkeeper run` and the real PgBouncer of `run-pool`. */
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,6 +10,7 @@ import { withClient } from '../../../src/postgres/client/connect.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, program } from '../../support/command-line.js';
+import { loadsModule } from '../../support/default-gate.js';
 import { RenderedChart, whyNoHelm } from '../../support/kubernetes-chart.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import type { RunNode } from '../../support/run-node.js';
@@ -78,7 +80,7 @@ describe('client rules and a pool in containers', {
     });
     [node] = cluster.nodes;
     const pools = { PGKEEPER_POOLS: `${host}:${port}`, PGKEEPER_POOL_PASSWORD_FILE: passwordFile };
-    void node.start({ PGKEEPER_PEERS: node.address, ...pools });
+    void node.start({ PGKEEPER_PEERS: node.address, ...pools }, ...loadsModule);
     await node.inService();
     await node.shows(/installed the role pgkeeper_pool/);
     await node.sql(`create role app login password 'app'`);
@@ -109,7 +111,7 @@ describe('client rules and a pool in containers', {
       word.replaceAll('6432', String(port)).replace('/tmp', dirname(node.server.data)),
     );
     const isReady = (): boolean => spawnSync(shell, args).status === 0;
-    assert.ok(isReady());
+    await until('the new pool is ready', isReady);
     await logIn('pgkeeper_pool', 'pgbouncer', 'PAUSE pgkeeper_auth');
     await until('the pool is not ready', () => !isReady());
     await logIn('pgkeeper_pool', 'pgbouncer', 'RESUME pgkeeper_auth');

@@ -1,4 +1,5 @@
 /** The job that closes a broken pool, with one server and two real pools. The test runs each round of the job itself. */
+
 import assert from 'node:assert/strict';
 import { exec } from 'node:child_process';
 import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -18,8 +19,10 @@ import { readConsoleSettings, show, withConsole } from '../../../src/postgres/up
 import { installPoolLogin, poolRole } from '../../../src/postgres/upkeep/pool-login.js';
 import { PgBouncerPools } from '../../../src/postgres/upkeep/pools.js';
 import { formatUserlist, pgbouncerIni } from '../../../src/proxy/pgbouncer-ini.js';
+import { trackedParameters } from '../../../src/proxy/pool-session.js';
 import { until } from '../../../src/testbed/until.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';
+import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
 import { writeByUri } from '../../support/pool-uri.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 import { whyMissing } from '../../support/shipped-config.js';
@@ -30,8 +33,12 @@ process.setMaxListeners(50);
 const password = 'of-the-pools';
 const usualRules = 'host all postgres all trust\nhost all all all scram-sha-256\n';
 
-describe('closing a broken pool', { skip: whyMissing('haproxy', 'pgbouncer-13') ?? false }, () => {
-  const servers = new RegistryServers();
+const moduleFolder = gateFolder(installation);
+
+describe('closing a broken pool', {
+  skip: moduleFolder === null ? whyNoGate : (whyMissing('haproxy', 'pgbouncer-13') ?? false),
+}, () => {
+  const servers = new RegistryServers(gateSettings(moduleFolder ?? ''));
   const clients: pg.Client[] = [];
   let admin: pg.Client;
   let first: ConfiguredProxy;
@@ -97,7 +104,13 @@ describe('closing a broken pool', { skip: whyMissing('haproxy', 'pgbouncer-13') 
     writeFile(
       proxy,
       'pgbouncer.ini',
-      pgbouncerIni({ ...plan, listen: proxy.pool, target: proxy.write, userlistFile }),
+      pgbouncerIni({
+        ...plan,
+        listen: proxy.pool,
+        target: proxy.write,
+        userlistFile,
+        tracked: trackedParameters(),
+      }),
     );
     writeFile(
       proxy,

@@ -1,4 +1,5 @@
 /** How applications share the sessions of a pool, with one server, a real HAProxy and a real PgBouncer, and no worker. */
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { chownSync, statSync, writeFileSync } from 'node:fs';
@@ -18,6 +19,7 @@ import { entryLine, poolEntryHost } from '../../../src/proxy/pool-limits.js';
 import { formatIni } from '../../../src/run/pool/pool-options.js';
 import { until } from '../../../src/testbed/until.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';
+import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 import { whyMissing } from '../../support/shipped-config.js';
 
@@ -27,8 +29,12 @@ const [sessions, forOne] = [23, 21];
 const databases = Array.from({ length: 26 }, (_, i) => `d${i}`);
 const minuteMs = 60_000;
 
-describe('the limits of a pool', { skip: whyMissing('haproxy-13', 'pgbouncer-13') ?? false }, () => {
-  const servers = new RegistryServers();
+const moduleFolder = gateFolder(installation);
+
+describe('the limits of a pool', {
+  skip: moduleFolder === null ? whyNoGate : (whyMissing('haproxy-13', 'pgbouncer-13') ?? false),
+}, () => {
+  const servers = new RegistryServers(gateSettings(moduleFolder ?? ''));
   let admin: pg.Client;
   let proxy: ConfiguredProxy;
   let login: string;

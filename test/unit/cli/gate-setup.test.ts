@@ -53,6 +53,17 @@ test('init and join add the module only where it is installed, and keep the othe
   assert.equal(planned('the library of pg_keeper 1.0'), undefined);
 });
 
+test('only a module of this release that the next start loads serves pools', () => {
+  const current = `${gateCode} pg_keeper.pool_version`;
+  const forPools = (library: string | null, value: string, path = 'postgresql.conf') =>
+    planGate(hostWith(library), [{ name, value, path }], {}).forPools;
+  assert.equal(forPools(current, 'a'), 'loads');
+  assert.equal(forPools(current, 'a', setFileName), 'unnamed');
+  assert.equal(forPools(gateCode, 'pg_keeper'), 'not-installed');
+  assert.equal(forPools(null, 'pg_keeper'), 'not-installed');
+  assert.equal(forPools(null, '/opt/pg_keeper'), 'loads');
+});
+
 test('a host without the module gets the commands that build and load it', () => {
   assert.deepEqual(planGate(hostWith(gateCode), [], {}).advice, []);
   assert.match(

@@ -23,7 +23,7 @@ import { requestOf } from '../../../src/setup/proxy/options.js';
 import type { Saved } from '../../../src/setup/proxy/saved-options.js';
 import { programLeftovers } from '../../../src/setup/uninstall/installed-programs.js';
 
-const fresh: Saved = { options: {}, hashes: {}, formerHashes: [], installation: null, isOldPool: false };
+const fresh: Saved = { options: {}, hashes: {}, formerHashes: [], installation: null };
 const installed = (followsNode: boolean): Saved => ({
   ...fresh,
   options: { bind: '10.0.0.9' },
@@ -80,7 +80,6 @@ test('the first pool of --install leaves room for one on each node', () => {
     [23, 23, 17],
   );
   assert.equal(capWith(fresh, []), 23);
-  assert.equal(capWith({ ...fresh, isOldPool: true }, []), 23);
   assert.equal(capWith(fresh, [], ['default_pool_size = 40\n']), 42);
   assert.equal(capWith(fresh, [], ['max_db_connections = 12\n']), 23);
   assert.notEqual(entryHostFor('10.0.0.1'), entryHostFor('10.0.0.2'));

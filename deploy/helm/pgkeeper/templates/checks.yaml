@@ -19,6 +19,20 @@
 {{- if and .Values.pooler.enabled (include "pgkeeper.isImage040" .) }}
 {{- fail "pooler.enabled needs an image of pgkeeper 0.5.0 or later. Change image.tag." }}
 {{- end }}
+{{- /* A new pool serves only when the master has the new module. Kubernetes keeps an old pool meanwhile, if there is a second one. */}}
+{{- if and .Values.pooler.enabled (eq (int .Values.pooler.replicas) 1) }}
+{{- $images := dict }}
+{{- range $suffix := list "" "-pool" }}
+{{- range lookup "apps/v1" "StatefulSet" $.Release.Namespace (print (include "pgkeeper.name" $) $suffix) | dig "spec" "template" "spec" "containers" list }}
+{{- $_ := set $images .name .image }}
+{{- end }}
+{{- end }}
+{{- $old := ":v?0[.][0-9]([.][0-9]+)?($|[-_@])" }}
+{{- $next := .Values.pooler.image | default (include "pgkeeper.image" .) }}
+{{- if and (regexMatch $old (get $images "postgres")) (regexMatch $old (get $images "pgbouncer")) (not (regexMatch $old $next)) }}
+{{- fail (printf "The only pool would not serve until the nodes have the new image. Upgrade with --set pooler.image=%s first, and then again with the new image." (get $images "pgbouncer")) }}
+{{- end }}
+{{- end }}
 {{- range keys (.Values.pooler.settings | default dict) }}
 {{- if regexMatch "^(pool_mode|admin_users|listen_.+|auth_.+|.+_tls_(sslmode|.+_file))$" . }}
 {{- fail (printf "The chart sets %s itself. Remove it from pooler.settings." .) }}

@@ -80,11 +80,6 @@ spec:
             {{- if .Values.tls.verifyNodes }}
             - --server-ca-file=/etc/pgkeeper/tls/ca.crt
             {{- end }}
-            {{- /* A pool that an earlier chart has created keeps its behaviour. */}}
-            {{- $deployed := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-pool" $name) }}
-            {{- if and (not .Values.pooler.plainDefaults) (or (not $deployed) (toJson $deployed | contains "RESET ALL; RESET ROLE")) }}
-            - --set=server_reset_query=RESET ALL; RESET ROLE
-            {{- end }}
             {{- range $setting, $value := .Values.pooler.settings }}
             - {{ printf "--set=%s=%s" $setting $value | replace "$" "$$" | quote }}
             {{- end }}
@@ -94,6 +89,7 @@ spec:
             - {name: pool, containerPort: 6432}
           # This says nothing about the master, because clients must be able to wait here for the next one.
           # The file exists while the pool is closed, because it does not reach a master that another pool reaches.
+          # It also exists until the pool has first served, so an update keeps the older pools while the master lacks the module.
           readinessProbe:
             exec:
               command: [bash, -c, 'test ! -e /tmp/pgkeeper-pool-6432.closed && : </dev/tcp/127.0.0.1/6432']

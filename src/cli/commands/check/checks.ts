@@ -27,6 +27,7 @@ import { poolLoginFindings } from './missing/pool-login.js';
 import { unitFileFindings } from './missing/unit-files.js';
 import { nextStartFindings, startWarning } from './next-start.js';
 import type { Peers } from './peers.js';
+import { poolSafetyFindings } from './pool-safety.js';
 import { poolTlsFindings } from './pool-tls.js';
 import { poolFindings } from './pools.js';
 import { publicationFindings } from './publications.js';
@@ -213,6 +214,7 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
   onMaster(({ settings, name, session, cluster }) =>
     poolTlsFindings(settings, name, session, cluster.registry),
   ),
+  onMaster(({ settings, session, cluster }) => poolSafetyFindings(settings, session, cluster)),
   // Advice only.
   { worker: 'never', run: ({ name, session }) => publicationFindings(name, session.client) },
 ];

@@ -3,7 +3,7 @@
 import pg from 'pg';
 import type { PoolFault } from '../../../postgres/reports/worker-report.js';
 import type { Platform } from '../../../text/platform-advice.js';
-import { consoleLine, noRuleForPool, poolPathFix, poolRuleFix } from '../../../text/proxy-advice.js';
+import { consoleLine, poolFixFor } from '../../../text/proxy-advice.js';
 import { answered, type ClusterPoll, masterOf, nodeOf } from '../../polls/cluster-poll.js';
 import { type Advice, condition, type Finding, findingOf, problemOf } from '../finding.js';
 import { isOfFullMaster } from './connections.js';
@@ -37,7 +37,7 @@ export function poolAdvice(
   const { address, kind, isOwn, detail } = fault;
   const undo = isOwn ? undoFix(fault) : null;
   if (kind === 'path') {
-    const fix = undo ?? (detail.includes(noRuleForPool) ? poolRuleFix : poolPathFix);
+    const fix = undo ?? poolFixFor(detail, master, platform);
     return { text: `clients of the pool ${address} do not reach the master: ${detail}`, fix };
   }
   if (undo !== null) return { text: `PgBouncer ${address}: ${detail}`, fix: undo };

@@ -4,6 +4,7 @@
  */
 
 import { faultOfPool, nodeAtPool, pollEach } from '../../../cluster/polls/pool-poll.js';
+import { needsModule } from '../../../cluster/polls/pool-safety.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { loginRetryMs, type PoolFault } from '../../../postgres/reports/worker-report.js';
@@ -24,6 +25,7 @@ export interface PoolWatchOptions {
 export class PoolWatch {
   readonly #options: PoolWatchOptions;
   readonly #faults: Sightings<PoolFault>;
+  #needingModule: readonly string[] = [];
 
   constructor(options: PoolWatchOptions) {
     this.#options = options;
@@ -33,6 +35,12 @@ export class PoolWatch {
   get faults(): readonly PoolFault[] {
     const watched = this.#consoles().map(formatHostPort);
     return this.#faults.reported.filter(({ address }) => watched.includes(address));
+  }
+
+  /** The pools that work now, and would not with a master that lacks the module. */
+  get needingModule(): readonly string[] {
+    const watched = this.#consoles().map(formatHostPort);
+    return this.#needingModule.filter((address) => watched.includes(address));
   }
 
   #consoles(): readonly string[] {
@@ -58,7 +66,13 @@ export class PoolWatch {
         .filter((one) => one !== null)
         .map(async (one) => ({ ...one, node: await nodeAtPool(one.address, registry) })),
     );
+    const needing = await Promise.all(
+      polls.map(async ({ login }, i) =>
+        login !== undefined && found[i] === null && (await needsModule(login)) ? [formatHostPort(login)] : [],
+      ),
+    );
     if (!this.#mayJudge()) return loginRetryMs;
+    this.#needingModule = needing.flat();
     this.#faults.take(faults);
     return this.#faults.isUndecided ? loginRetryMs : this.faults.length > 0 ? 'busy' : 'idle';
   }

@@ -36,6 +36,7 @@ import {
   listenerWarnings,
   refuseUnseenMaster,
   verifyPool,
+  verifyPoolSafety,
   verifyWritePort,
 } from './verify.js';
 
@@ -241,6 +242,7 @@ function hostSteps(prepared: Prepared, { timeoutMs, asLogin }: ClusterAccess): r
         // After a stopped HAProxy, the pool would give each role its cached error once more.
         if (haproxy.action !== 'none' && !isPaused) await renewPoolSessions(pool.login);
         await verifyPool(pool.login, found.facts.database, master.name, timeoutMs);
+        await verifyPoolSafety(pool.login, found.facts.database);
       }
       if (!isInPlace(record)) replaceFile(record.path, record.text, record.access);
     },

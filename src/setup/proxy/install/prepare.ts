@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { settingOn, withSession } from '../../../cluster/connection/session.js';
+import { nodesWithoutPoolModule } from '../../../cluster/polls/pool-safety.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { type Account, lookUpAccount } from '../../../process/accounts.js';
 import { openFileLimitOf } from '../../../process/open-files.js';
@@ -30,6 +31,7 @@ import { findManager, type Manager } from '../managed/manager.js';
 import { withIncluded } from '../managed/worker-files.js';
 import { consoleOf, registeredPools } from '../needs.js';
 import { folderOf, type ProxyOptions, type ProxyRequest, requestOf } from '../options.js';
+import { refuseNodesWithoutModule } from '../pool-module.js';
 import { formatSaved, readSaved, type Saved, withGiven } from '../saved-options.js';
 import { configWrite, dropInWrite, hashesIn, isInPlace } from './host-files.js';
 import { chooseBind, listenAddressOf, ownNodeAddress, ownNodeNames } from './own-address.js';
@@ -124,6 +126,7 @@ export async function prepare(
   const cluster = await access.asLogin(() =>
     withSession(access.conninfo, async (session): Promise<Cluster> => {
       const poll = await registeredCluster(session);
+      if (poolPort !== null) refuseNodesWithoutModule(nodesWithoutPoolModule(poll));
       const own = await ownNodeAddress(poll);
       const bind = chooseBind(isGiven('bind') ? options.bind : undefined, before, own);
       const saved = { ...merged, options: { ...merged.options, bind } };

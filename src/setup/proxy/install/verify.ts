@@ -8,6 +8,7 @@ import { type ClusterPoll, masterOf } from '../../../cluster/polls/cluster-poll.
 import { loginOnMaster } from '../../../cluster/polls/master-login.js';
 import { notOnStandby } from '../../../cluster/polls/on-master.js';
 import { pathProblem } from '../../../cluster/polls/pool-poll.js';
+import { poolSafety } from '../../../cluster/polls/pool-safety.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { pollUntil, readUntil } from '../../../poll-until.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
@@ -128,4 +129,11 @@ export async function verifyPool(
     (found) => found === null,
   );
   if (problem !== null) throw new Error(problem);
+}
+
+/** A session may have to wait in a busy pool, whose settings then are proof enough. */
+export async function verifyPoolSafety(login: string, database: string): Promise<void> {
+  const safety = await poolSafety(login, database);
+  if (safety.kind === 'unsafe')
+    throw new Error(`the pool would not keep its clients apart, because ${safety.why}`);
 }
