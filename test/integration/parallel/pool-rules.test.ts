@@ -164,6 +164,9 @@ describe('client rules and a pool', {
 
   cluster.step('a role that the rules now refuse gets no session that the pool still has', async () => {
     await succeed(['proxy-config', '--out', proxy.folder, '--set', 'server_idle_timeout=600']);
+    // HAProxy still runs with the file of 0.8.0, which has no address for the pool's sessions.
+    await proxy.stop('haproxy-13');
+    await proxy.startHaproxy('haproxy-13');
     await assertNewLogin();
     await give(`host all app all reject\n${usual}`);
     await assert.rejects(pooled(), /pg_hba.conf rejects|login has been failing/);
