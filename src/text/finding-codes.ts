@@ -215,8 +215,8 @@ export const findingCodes: CodeTable = {
     "Check the firewalls, and the node's address, HTTP port and PostgreSQL port in `haproxy.cfg`.",
   ],
   'pool-fails': [
-    'A PgBouncer pool is down or paused, or cannot reach the master.',
-    "Check that PgBouncer and HAProxy run on the pool's host. `pgkeeper check` tests each pool.",
+    'A PgBouncer pool is down, paused or full, or cannot reach the master.',
+    '`pgkeeper check` tests each pool, and says what to do.',
   ],
   maintenance: [
     'A node is in maintenance, so it cannot become master.',

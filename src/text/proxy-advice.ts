@@ -14,6 +14,19 @@ export function staleProxyAdvice(what: string): string {
 const poolPathFix =
   "see that its HAProxy runs and knows the master, and that a client rule admits the role pgkeeper_pool; except in containers, run on the pool's host: pgkeeper proxy-config --pooler --install";
 
+/** PgBouncer's refusals of a client beyond max_client_conn, or beyond the like limit of a database or a role. */
+export const refusedByFullPool = /no more connections allowed|connections exceeded/;
+
+const poolFullFix =
+  "make the applications open fewer connections or spread them over all pools, or raise the limit on the pool's host: pgkeeper proxy-config --install --set max_client_conn=NUMBER (in containers, set it in POOL_SET or pooler.settings)";
+
+/** What to say of a pool through which a new client gets the error `cause`. */
+export function poolPathText(address: string, cause: string): string {
+  return refusedByFullPool.test(cause)
+    ? `the pool ${address} is full, so it refuses further clients: ${cause}`
+    : `clients of the pool ${address} do not reach the master: ${cause}`;
+}
+
 /** The beginning of a cause, which the address follows. */
 export const noRuleForPool = 'the client rules admit no application from its address';
 
@@ -22,6 +35,7 @@ const poolRuleFix =
 
 /** `cause` says why the clients of a pool do not reach the master. */
 export function poolFixFor(cause: string, master: string | null, platform: Platform): string {
+  if (refusedByFullPool.test(cause)) return poolFullFix;
   if (cause.includes(lacksPoolModule))
     return `switch over to a node that has the module, or ${loadModuleFix([master ?? 'the master'], platform)}`;
   return cause.includes(noRuleForPool) ? poolRuleFix : poolPathFix;

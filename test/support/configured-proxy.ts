@@ -76,7 +76,8 @@ export class ConfiguredProxy {
   }
 
   async #start(program: string, args: readonly string[], address: Address): Promise<void> {
-    const { uid, gid } = statSync(join(this.folder, 'userlist.txt'));
+    const { uid, gid } =
+      statSync(join(this.folder, 'userlist.txt'), { throwIfNoEntry: false }) ?? statSync(this.folder);
     const asOwner = ['setpriv', `--reuid=${uid}`, `--regid=${gid}`, '--clear-groups', program, ...args];
     const child =
       this.#place === null

@@ -27,6 +27,7 @@ import { loadSettings } from '../../settings/load.js';
 import { type ParsedConsoles, parseConsoles } from '../../settings/pgbouncer.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { lacksPoolModule } from '../../text/pool-module-advice.js';
+import { poolPathText } from '../../text/proxy-advice.js';
 import { loadRequestOf } from '../connection/settings-options.js';
 import { needsModule } from './pool-safety.js';
 import { readFailureOf } from './read-failure.js';
@@ -88,7 +89,7 @@ export async function pathProblem(
   master: string | null,
 ): Promise<string | null> {
   const why = await whyNoPath(login, database, master);
-  return why && `clients of the pool ${formatHostPort(login)} do not reach the master: ${why}`;
+  return why && poolPathText(formatHostPort(login), why);
 }
 
 /** Runs a query on the server to which the pool leads. `databases` are the pool's. */

@@ -39,6 +39,15 @@ const poolLines = `# A stop waits for open transactions, and admits no client me
 TimeoutStopSec=10
 ${poolFileLimit}`;
 
+/** The drop-ins before 0.10.0 lack these lines. `folder` is that of --out. */
+export function poolPasswordTest(folder: string): string {
+  const file = JSON.stringify(join(folder, 'userlist.txt')).replace(/[%$]/g, '$&$&');
+  const script = `grep -qE '^.pgkeeper_pool. .{2,}\\"' \\"$$0\\" || { echo \\"$$0 lacks the password of the pool; run: pgkeeper proxy-config --install\\" >&2; exit 1; }`;
+  return `# Without its password, the pool would give clients errors. They try the next pool only if this one does not run.
+ExecStartPre=/bin/sh -c "${script}" ${file}
+`;
+}
+
 /** How the unit starts an HAProxy whose file the worker writes. */
 export interface ManagedStart {
   readonly program: string;
@@ -81,7 +90,7 @@ StartLimitIntervalSec=0
 [Service]
 Restart=always
 RestartSec=1
-${isPool ? poolLines : managed === null ? '' : managedLines(managed)}`;
+${isPool ? poolLines + poolPasswordTest(folder) : managed === null ? '' : managedLines(managed)}`;
 }
 
 /** Null unless `proxy-config` has written that drop-in. */

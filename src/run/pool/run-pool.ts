@@ -23,6 +23,7 @@ import { messageOf } from '../../text/error-text.js';
 import { markWhileClosed } from './closed-mark.js';
 import { dropLostClients } from './lost-clients.js';
 import { formatIni, listenerOf, type PoolFlags, tlsOf, userlistIn } from './pool-options.js';
+import { closeWhilePasswordIsWrong } from './wrong-password.js';
 
 const watchMs = 2000;
 /** The time for open transactions at a stop. It is below Docker's 10 s. */
@@ -70,6 +71,7 @@ export async function runPool(flags: PoolFlags): Promise<ExitCode> {
     const { host, port } = listenerOf(flags);
     const conninfo = poolConsole({ host: host === '*' || isWildcard(host) ? '127.0.0.1' : host, port });
     const login = (): string => withKeywords(conninfo, { dbname: 'pgbouncer', password: password() });
+    void closeWhilePasswordIsWrong(withKeywords(conninfo, { dbname: 'pgbouncer' }), password, ended.signal);
     void dropLostClients(port, login, ended.signal);
     markWhileClosed(port, login, ended.signal).catch((error: unknown) =>
       console.error(`pgkeeper: a readiness probe will not see when this pool is closed: ${messageOf(error)}`),

@@ -240,7 +240,7 @@ describe('proxy-config --install', {
 
       // Release 0.9.0 has left the unit and the process with 1024 files.
       const pid = host.pidOf('pgbouncer');
-      host.write(poolService.dropIn, host.read(poolService.dropIn)?.replace(poolFileLimit, '') ?? '');
+      host.write(poolService.dropIn, host.read(poolService.dropIn)?.split(poolFileLimit)[0] ?? '');
       host.systemctl('daemon-reload');
       const { uid, gid } = statSync(`/proc/${pid}`);
       execFileSync('prlimit', [`--pid=${pid}`, '--nofile=1024:'], { uid, gid });

@@ -1,8 +1,8 @@
 /** The job that closes a broken pool, with one server and two real pools. The test runs each round of the job itself. */
 
 import assert from 'node:assert/strict';
-import { exec } from 'node:child_process';
-import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { exec, spawn } from 'node:child_process';
+import { chownSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, afterEach, before, beforeEach, describe, test } from 'node:test';
@@ -11,6 +11,7 @@ import type pg from 'pg';
 import { poolsOfferTls } from '../../../src/cli/commands/uri/pool-tls.js';
 import { poolAdvice } from '../../../src/cluster/diagnosis/subjects/pools.js';
 import { faultOfPool, pathProblem, pollEach } from '../../../src/cluster/polls/pool-poll.js';
+import { verifyPools } from '../../../src/cluster/requests/verify-pools.js';
 import type { Registry } from '../../../src/core/model/types.js';
 import { PoolClosing } from '../../../src/daemon/jobs/pool-closing/pool-closing.js';
 import { situationAtStart } from '../../../src/daemon/jobs/situation.js';
@@ -20,7 +21,9 @@ import { installPoolLogin, poolRole } from '../../../src/postgres/upkeep/pool-lo
 import { PgBouncerPools } from '../../../src/postgres/upkeep/pools.js';
 import { formatUserlist, pgbouncerIni } from '../../../src/proxy/pgbouncer-ini.js';
 import { trackedParameters } from '../../../src/proxy/pool-session.js';
+import { verifyPool } from '../../../src/setup/proxy/install/verify.js';
 import { until } from '../../../src/testbed/until.js';
+import { environment, program } from '../../support/command-line.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';
 import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
 import { writeByUri } from '../../support/pool-uri.js';
@@ -28,7 +31,7 @@ import { installation, RegistryServers } from '../../support/registry-servers.js
 import { whyMissing } from '../../support/shipped-config.js';
 
 // Each pool of each test registers its removal.
-process.setMaxListeners(50);
+process.setMaxListeners(100);
 
 const password = 'of-the-pools';
 const usualRules = 'host all postgres all trust\nhost all all all scram-sha-256\n';
@@ -284,6 +287,83 @@ describe('closing a broken pool', {
     writeFile(first, 'userlist.txt', formatUserlist(password));
     await withConsole(loginOf(first, 'stale'), 'test', (client) => askConsole(client, 'RELOAD'));
     await assertOpens();
+  });
+
+  for (const [what, text] of [
+    ['empty', ''],
+    ['truncated', `"other" "kept"\n${formatUserlist(password).slice(0, -5)}`],
+    ['missing', null],
+  ] as const)
+    for (const restarts of [false, true])
+      test(`a userlist.txt that is ${what} ${restarts ? 'at a start' : 'in a running pool'} traps no client`, async () => {
+        const file = join(first.folder, 'userlist.txt');
+        if (restarts) await first.stop('pgbouncer-13');
+        if (text === null) rmSync(file);
+        else writeFile(first, 'userlist.txt', text);
+        if (restarts) await first.startPool();
+        else await command(first, 'RELOAD').catch(() => undefined);
+        // Without sessions on the server, the pool needs its password for the next client.
+        await admin.query(
+          `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${poolRole}'`,
+        );
+        await until('the first pool serves, and is open', async () => {
+          await rounds(1);
+          return (await write()) === first.pool.port && !(await isClosed(first));
+        });
+        assert.match(log.join('\n'), /userlist.txt had lost the pool's password/);
+        assert.equal(
+          readFileSync(file, 'utf8'),
+          formatUserlist(password) + (what === 'truncated' ? '"other" "kept"\n' : ''),
+        );
+      });
+
+  test('run-pool closes its pool while its password file is wrong', async (context) => {
+    await first.stop('pgbouncer-13');
+    const { folder, pool, write: target } = first;
+    writeFile(first, 'password', 'wrong');
+    writeFileSync(join(folder, 'pgbouncer'), '#!/bin/sh\nexec pgbouncer-13 "$@"\n', { mode: 0o755 });
+    const flags = [`--target=${target.host}:${target.port}`, `--listen=${pool.host}:${pool.port}`];
+    const { uid, gid } = statSync(folder);
+    const env = environment({
+      PATH: `${folder}:${installation.binDirectory}:${process.env['PATH']}`,
+      TMPDIR: folder,
+    });
+    const child = spawn(
+      process.execPath,
+      [program, 'run-pool', ...flags, `--password-file=${folder}/password`],
+      { uid, gid, env, stdio: 'ignore' },
+    );
+    context.after(() => child.kill());
+    const mark = join(folder, `pgkeeper-pool-${pool.port}.closed`);
+    for (const isAtStart of [true, false]) {
+      if (!isAtStart) {
+        writeFile(first, 'password', 'wrong');
+        await until('the pool has the wrong password', () =>
+          withConsole(loginOf(first, 'wrong'), 'test', async () => true),
+        );
+        await admin.query(
+          `select pg_terminate_backend(pid, 5000) from pg_stat_activity where usename = '${poolRole}'`,
+        );
+      }
+      await until('the pool is closed', () => existsSync(mark));
+      await until('the console shows the cause', () => closureCause(loginOf(first, 'wrong')));
+      await assertClosed(/password authentication failed/, 'wrong');
+      writeFile(first, 'password', password);
+      await until('the pool is open', () => !existsSync(mark));
+      assert.equal(await write(), pool.port);
+    }
+  });
+
+  test('a full pool is called full at once, after a switchover too, and does not undo new files', async () => {
+    await session(first);
+    await command(first, 'SET max_client_conn = 1');
+    const polls = await pollEach([consoleOf(first)], servers.master.conninfo());
+    const target = { registry: { master: 'n1' } as Registry, database: 'postgres', hasMaster: true };
+    const fault = await faultOfPool(consoleOf(first), polls[0] ?? assert.fail(), target);
+    const full = /^the pool \S+ is full, so it refuses further clients: no more connections allowed/;
+    assert.match(poolAdvice(fault ?? assert.fail(), 'n1', 'unknown').text, full);
+    assert.match((await verifyPools(polls, servers.master.conninfo(), 'n1')).join(), full);
+    await verifyPool(loginOf(first), 'postgres', 'n1', 10_000);
   });
 
   test("a server that cannot give the console's password is named, and not a missing .pgpass", async () => {

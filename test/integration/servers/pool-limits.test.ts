@@ -8,7 +8,6 @@ import { after, afterEach, before, beforeEach, describe, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { PoolKeeper } from '../../../src/daemon/jobs/pool-closing/pool-keeper.js';
-import { PoolProbe } from '../../../src/daemon/jobs/pool-closing/pool-probe.js';
 import { renewPoolSessions } from '../../../src/postgres/upkeep/between-logins.js';
 import { askConsole } from '../../../src/postgres/upkeep/pool-closure.js';
 import { readConsoleSettings, show, withConsole } from '../../../src/postgres/upkeep/pool-console.js';
@@ -16,6 +15,7 @@ import { installPoolLogin, poolRole } from '../../../src/postgres/upkeep/pool-lo
 import { PgBouncerPools } from '../../../src/postgres/upkeep/pools.js';
 import { formatUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import { entryLine, poolEntryHost } from '../../../src/proxy/pool-limits.js';
+import { PoolProbe } from '../../../src/proxy/pool-probe.js';
 import { formatIni } from '../../../src/run/pool/pool-options.js';
 import { until } from '../../../src/testbed/until.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';

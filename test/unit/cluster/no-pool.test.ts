@@ -1,7 +1,7 @@
 /** When `check` counts the faults of the pools as an outage. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { noPoolFindings } from '../../../src/cluster/diagnosis/subjects/pools.js';
+import { noPoolFindings, poolAdvice } from '../../../src/cluster/diagnosis/subjects/pools.js';
 import type { PoolFault } from '../../../src/postgres/reports/worker-report.js';
 
 const fault = (kind: PoolFault['kind'], isOwn = true): PoolFault => ({
@@ -25,3 +25,13 @@ for (const [name, faults, reported, levels] of [
       noPoolFindings(faults, reported).map(({ level }) => level),
       levels,
     ));
+
+test('full pools are called full, and nobody is told to repair them', () => {
+  const full = { ...path, detail: 'no more connections allowed (max_client_conn)' };
+  const { text, fix } = poolAdvice(full, 'n1', 'unknown');
+  assert.match(text, /^the pool path:6432 is full/);
+  assert.match(fix, /--set max_client_conn=/);
+  assert.doesNotMatch(text + fix, /HAProxy|do not reach/);
+  assert.match(noPoolFindings([full, full], [])[0]?.text ?? '', /^every pool is full/);
+  assert.match(noPoolFindings([full, stopped], [])[0]?.text ?? '', /^no pool accepts clients/);
+});

@@ -238,6 +238,8 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/start-traces.ts': 'rm',
   'src/process/systemd/server-unit.ts': 'rm writeFile',
   'src/settings/cluster/scratch-directory.ts': 'chown copyFile mkdir mkdtemp rm writeFile',
+  // The worker writes it again after a power cut, and may not replace it.
+  'src/daemon/jobs/pool-closing/userlist-repair.ts': 'writeFile',
   // A kill or a stop must not wait for the disk. The fence flushes standby.signal afterwards.
   'src/process/configuration-change.ts': 'fchown open',
   // These fill a copy, which is flushed as a whole before it counts.

@@ -1,6 +1,7 @@
 /** The decisions of `proxy-config --install`, and what `uninstall` says of its files. */
 
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,6 +14,8 @@ import {
   poolService,
   proxyDropIn,
 } from '../../../src/process/systemd/proxy-units.js';
+import { splitWords } from '../../../src/process/systemd/unit-definitions.js';
+import { formatUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import { entryHostFor, sessionLimitIn } from '../../../src/proxy/pool-limits.js';
 import { hasLoaded, iniSettings, settingsNeedingRestart } from '../../../src/proxy/pool-reload.js';
 import { planFiles } from '../../../src/setup/proxy/files.js';
@@ -169,6 +172,24 @@ test('each drop-in restarts without a limit, waits for the network, and remember
     assert.equal(folderInDropIn(text), '/srv/a "b\\');
   }
   assert.equal(folderInDropIn('[Service]\n'), null);
+});
+
+test("PgBouncer's unit starts only with a password in userlist.txt", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'pgkeeper "a" $b %c-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const line = /^ExecStartPre=(.*)$/m.exec(proxyDropIn(poolService, folder))?.[1] ?? '';
+  const [program = '', ...args] = splitWords(line).map((word) => word.replace(/([$%])\1/g, '$1'));
+  assert.match(spawnSync(program, args, { encoding: 'utf8' }).stderr, /userlist.txt lacks the password/);
+  const whole = formatUserlist('secret');
+  for (const [text, status] of [
+    ['', 1],
+    [whole.slice(0, -3), 1],
+    [formatUserlist(''), 1],
+    [whole, 0],
+  ] as const) {
+    writeFileSync(join(folder, 'userlist.txt'), text);
+    assert.equal(spawnSync(program, args).status, status, text);
+  }
 });
 
 test('uninstall names the files that pgkeeper has written, and no others', () => {

@@ -3,7 +3,7 @@
 import pg from 'pg';
 import type { PoolFault } from '../../../postgres/reports/worker-report.js';
 import type { Platform } from '../../../text/platform-advice.js';
-import { consoleLine, poolFixFor } from '../../../text/proxy-advice.js';
+import { consoleLine, poolFixFor, poolPathText, refusedByFullPool } from '../../../text/proxy-advice.js';
 import { answered, type ClusterPoll, masterOf, nodeOf } from '../../polls/cluster-poll.js';
 import { type Advice, condition, type Finding, findingOf, problemOf } from '../finding.js';
 import { isOfFullMaster } from './connections.js';
@@ -38,7 +38,7 @@ export function poolAdvice(
   const undo = isOwn ? undoFix(fault) : null;
   if (kind === 'path') {
     const fix = undo ?? poolFixFor(detail, master, platform);
-    return { text: `clients of the pool ${address} do not reach the master: ${detail}`, fix };
+    return { text: poolPathText(address, detail), fix };
   }
   if (undo !== null) return { text: `PgBouncer ${address}: ${detail}`, fix: undo };
   if (kind === 'standby')
@@ -83,8 +83,11 @@ export function noPoolFindings(
     (fault.kind !== 'console' || (fault.isOwn && reported.some(({ address }) => address === fault.address)));
   // Each node may name another PgBouncer of the user's, so such a list does not show all pools.
   if (!faults.some((fault) => fault?.isOwn) || !faults.every(takesNoClients)) return [];
-  const text = 'no pool accepts clients, so applications that use the pools cannot connect';
-  const fix = 'repair at least one pool; the warning about each pool has its fix';
+  const areAllFull = faults.every((fault) => refusedByFullPool.test(fault?.detail ?? ''));
+  const text = areAllFull
+    ? 'every pool is full, so applications that use the pools cannot open further connections'
+    : 'no pool accepts clients, so applications that use the pools cannot connect';
+  const fix = `${areAllFull ? 'make room in' : 'repair'} at least one pool; the warning about each pool has its fix`;
   return [problemOf('none', null, 'pgbouncer', text, fix)];
 }
 

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import { nodeAtPool } from '../../../cluster/polls/pool-poll.js';
+import { addressOf } from '../../../core/detection/suspicion.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import type { Registry } from '../../../core/model/types.js';
 import { parseTarget, withClient } from '../../../postgres/client/connect.js';
@@ -22,6 +23,7 @@ import type { Worker } from '../../../worker/worker.js';
 import type { Next, WithSession } from '../scheduler.js';
 import type { Situation } from '../situation.js';
 import { type KeeperOptions, PoolKeeper } from './pool-keeper.js';
+import { repairUserlist } from './userlist-repair.js';
 
 const placesForMs = 60_000;
 const connectTimeoutMs = 3000;
@@ -60,6 +62,7 @@ export class PoolClosing {
       }
     for (const conninfo of own.filter((one) => !this.#keepers.has(one)))
       this.#keepers.set(conninfo, new PoolKeeper(conninfo, this.#keeperOptions(withSession)));
+    for (const [conninfo, { authFile }] of this.#keepers) await this.#repair(conninfo, authFile);
     const results = await Promise.allSettled(
       [...this.#keepers].map(([conninfo, keeper]) => keeper.run(pools.filter((one) => one !== conninfo))),
     );
@@ -98,10 +101,26 @@ export class PoolClosing {
     };
   }
 
-  /** On Debian, PgBouncer runs as the server's user, so the worker can read a stale password from the pool's file. */
-  async #passwords(authFile: string | null): Promise<readonly string[]> {
+  async #readPassword(): Promise<string | null> {
     const { ownConninfo } = this.#options.settings();
     this.#password = (await fetchPoolPassword(ownConninfo).catch(() => null)) ?? this.#password;
+    return this.#password;
+  }
+
+  async #repair(conninfo: string, authFile: string | null): Promise<void> {
+    const file = authFile ?? join(installedProxyFolder(), 'userlist.txt');
+    const port = addressOf(conninfo)?.port;
+    // A pool that stays without its password is reported elsewhere.
+    if (
+      port !== undefined &&
+      (await repairUserlist(file, port, () => this.#readPassword()).catch(() => false))
+    )
+      this.#options.logger.warn(`${file} had lost the pool's password, which has been written again`);
+  }
+
+  /** On Debian, PgBouncer runs as the server's user, so the worker can read a stale password from the pool's file. */
+  async #passwords(authFile: string | null): Promise<readonly string[]> {
+    await this.#readPassword();
     const files = [authFile ?? [], join(installedProxyFolder(), 'userlist.txt')].flat();
     const inFiles = files.map((file) => passwordInUserlist(readFileOrEmpty(file)));
     return [this.#password, ...inFiles].filter((one) => one !== null);

@@ -4,9 +4,9 @@ import type { Logger } from '../../../logging.js';
 import { isEmptyingQueue } from '../../../postgres/upkeep/between-logins.js';
 import { isClosedWait } from '../../../postgres/upkeep/pool-closure.js';
 import { poolAuthDatabase } from '../../../postgres/upkeep/pool-login.js';
+import { Closure } from '../../../proxy/closure.js';
+import { PoolProbe, type PoolState, type ProbeOptions } from '../../../proxy/pool-probe.js';
 import type { Warnings } from '../warnings.js';
-import { Closure } from './closure.js';
-import { PoolProbe, type PoolState, type ProbeOptions } from './pool-probe.js';
 
 /** Only every third round makes a new login on the master, which costs far more than a lookup. */
 const roundsPerLogin = 3;
@@ -42,6 +42,10 @@ export class PoolKeeper {
 
   get isClosed(): boolean {
     return this.#closure !== null;
+  }
+
+  get authFile(): string | null {
+    return this.#probe.authFile;
   }
 
   /** `others` are the consoles of the other pools. A console that does not answer is reported elsewhere. */

@@ -14,6 +14,7 @@ import {
   type ManagedStart,
   type ProxyService,
   poolFileLimit,
+  poolPasswordTest,
   proxyDropIn,
   proxyMark,
 } from '../../../process/systemd/proxy-units.js';
@@ -68,10 +69,13 @@ export function dropInWrite(
 ): FileWrite {
   const { dropIn: path, name } = service;
   const old = readFileOrEmpty(path);
-  const own = [null, managed].map((start) => proxyDropIn(service, folderInDropIn(old) ?? folder, start));
+  const oldFolder = folderInDropIn(old) ?? folder;
+  const own = [null, managed].map((start) => proxyDropIn(service, oldFolder, start));
   if (
     old !== '' &&
-    !own.some((text) => old === text || old === text.replace(poolFileLimit, '')) &&
+    !own.some(
+      (text) => old === text || old === text.replace(poolFileLimit + poolPasswordTest(oldFolder), ''),
+    ) &&
     !ownHashes.includes(hashOf(old))
   )
     throw refused(`${path} was edited, so it was not replaced`, [

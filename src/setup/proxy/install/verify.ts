@@ -17,7 +17,9 @@ import { examineConsole, show } from '../../../postgres/upkeep/pool-console.js';
 import { type Endpoint, endpointText, type ProxyNode } from '../../../proxy/haproxy-cfg.js';
 import { hasLoaded, type ShownSetting } from '../../../proxy/pool-reload.js';
 import { refused } from '../../../terminal/exit-codes.js';
+import { printStderr } from '../../../terminal/output.js';
 import { maskedMessageOf, messageOf } from '../../../text/error-text.js';
+import { refusedByFullPool } from '../../../text/proxy-advice.js';
 
 export interface MasterLogin {
   readonly name: string;
@@ -116,7 +118,10 @@ export async function awaitPoolSettings(login: string, ini: string, timeoutMs: n
   );
 }
 
-/** A pool that was broken a moment ago may still give its cached error, or wait for a worker to open it. */
+/**
+ * A pool that was broken a moment ago may still give its cached error, or wait for a worker to open it. A full pool lets no
+ * test in. That says nothing against its new files, so it must not undo them.
+ */
 export async function verifyPool(
   login: string,
   database: string,
@@ -126,9 +131,11 @@ export async function verifyPool(
   const problem = await readUntil(
     { everyMs: 500, timeoutMs: Math.min(timeoutMs, poolRecoveryMs) },
     async () => (await examineConsole(login, 'pgkeeper')) ?? pathProblem(login, database, master),
-    (found) => found === null,
+    (found) => found === null || refusedByFullPool.test(found),
   );
-  if (problem !== null) throw new Error(problem);
+  if (problem === null) return;
+  if (!refusedByFullPool.test(problem)) throw new Error(problem);
+  printStderr(`warning: no login through the pool was tested, because ${problem}`);
 }
 
 /** A session may have to wait in a busy pool, whose settings then are proof enough. */

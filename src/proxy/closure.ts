@@ -1,6 +1,6 @@
 /** Closes one pool, keeps it closed, and opens it again. `pool-closure.ts` explains the commands. */
-import { classifyFailure } from '../../../postgres/client/failure.js';
-import { ConsoleUndo, type ConsoleUndoOptions } from '../../../postgres/upkeep/console-undo.js';
+import { classifyFailure } from '../postgres/client/failure.js';
+import { ConsoleUndo, type ConsoleUndoOptions } from '../postgres/upkeep/console-undo.js';
 import {
   closedWaitSeconds,
   closureName,
@@ -9,8 +9,8 @@ import {
   restoreCommands,
   resumeLookups,
   setCommand,
-} from '../../../postgres/upkeep/pool-closure.js';
-import { poolAuthDatabase } from '../../../postgres/upkeep/pool-login.js';
+} from '../postgres/upkeep/pool-closure.js';
+import { poolAuthDatabase } from '../postgres/upkeep/pool-login.js';
 import type { PoolProbe, PoolState } from './pool-probe.js';
 
 /** The share of the free places of max_client_conn from which waiting logins are dropped sooner. */

@@ -1,15 +1,15 @@
 /** Tests whether one pool of pgkeeper leads to the master. The tests also work while the pool is closed. */
 import type pg from 'pg';
-import { withKeywords } from '../../../core/formats/conninfo.js';
-import { discardClient, openClient, queryWithTimeout } from '../../../postgres/client/connect.js';
-import { NoPasswordError } from '../../../postgres/client/failure.js';
-import { KeptSession } from '../../../postgres/client/kept-session.js';
-import { areLookupsPaused, askConsole, type PoolDatabase } from '../../../postgres/upkeep/pool-closure.js';
-import { poolAuthDatabase, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
-import { isFullError, isPasswordError, pastCachedError } from '../../../postgres/upkeep/pool-path.js';
-import { sessionLimitIn } from '../../../proxy/pool-limits.js';
-import { maskedMessageOf } from '../../../text/error-text.js';
-import { noRuleForPool } from '../../../text/proxy-advice.js';
+import { withKeywords } from '../core/formats/conninfo.js';
+import { discardClient, openClient, queryWithTimeout } from '../postgres/client/connect.js';
+import { NoPasswordError } from '../postgres/client/failure.js';
+import { KeptSession } from '../postgres/client/kept-session.js';
+import { areLookupsPaused, askConsole, type PoolDatabase } from '../postgres/upkeep/pool-closure.js';
+import { poolAuthDatabase, withPoolPassword } from '../postgres/upkeep/pool-login.js';
+import { isFullError, isPasswordError, pastCachedError } from '../postgres/upkeep/pool-path.js';
+import { maskedMessageOf } from '../text/error-text.js';
+import { noRuleForPool } from '../text/proxy-advice.js';
+import { sessionLimitIn } from './pool-limits.js';
 
 const applicationName = 'pgkeeper pool probe';
 const answerMs = 3000;
@@ -82,6 +82,11 @@ export class PoolProbe {
   /** The console's conninfo, with the password that the pool has accepted last. */
   get login(): string {
     return withPoolPassword(this.#conninfo, this.#password);
+  }
+
+  /** The pool's file of users, once its console has named that. */
+  get authFile(): string | null {
+    return this.#authFile;
   }
 
   /** The console's session outlives a change of the pool's password, even to one that the worker cannot know. */
