@@ -182,7 +182,7 @@ export function report(result: Result, { json, apply }: ProxyOptions): void {
     section(`To start${where}:`, start);
     section('Or as services, as root:', install);
     section(
-      `These files have changed, so running programs must load them again${written.needsPoolRestart ? '. PgBouncer needs a restart for that' : ''}:`,
+      `These files have changed, so running programs must load them again, HAProxy first${written.needsPoolRestart ? '. PgBouncer needs a restart for that' : ''}:`,
       written.changed,
     );
   }
