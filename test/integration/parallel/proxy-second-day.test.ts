@@ -207,14 +207,21 @@ describe('the second day of a proxy', {
     },
   );
 
-  cluster.step('--renew-pools ends the stale plans after a migration', async () => {
-    const read = () => pooled({ name: 'read', text: 'select * from orders' });
-    await read();
-    await master.server.query('alter table orders add note text');
-    await assert.rejects(read(), /cached plan/);
-    await succeed('proxy-config', '--renew-pools');
-    assert.deepEqual(await read(), [{ id: 1, note: null }]);
-  });
+  cluster.step(
+    'a new client gets the new columns after a migration, and --renew-pools replaces the sessions',
+    async () => {
+      const read = () => pooled({ name: 'read', text: 'select * from orders' });
+      await read();
+      await master.server.query('alter table orders add note text');
+      assert.deepEqual(await read(), [{ id: 1, note: null }]);
+      const client = await proxy.connect();
+      const backend = async () => (await client.query('select pg_backend_pid() as pid')).rows[0].pid;
+      const former = await backend();
+      assert.match(await succeed('proxy-config', '--renew-pools'), /renewed pools: 127/);
+      assert.notEqual(await backend(), former);
+      await client.end();
+    },
+  );
 
   cluster.step('no --set lets a SET reach another client', async () => {
     const before = fileOf('pgbouncer.ini');
