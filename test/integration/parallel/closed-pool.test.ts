@@ -57,6 +57,14 @@ describe('a closed pool in a cluster', {
     await until('the worker closes the pool', () => closures() > before, 60_000, 250);
     assert.equal(await write(), working.pool.port);
   };
+  /** Its only problem is that these pools are old. */
+  const check = async (): Promise<string> => {
+    const { code, out } = await pgkeeper(['check', '-d', cluster.node('n1').server.conninfo()]);
+    const text = out.replace(/\s+/g, ' ');
+    assert.equal(code, 1, text);
+    assert.match(text, /can pass one client's settings on to another.* 1 problem,/);
+    return text;
+  };
 
   before(async () => {
     for (const [name, host] of Object.entries(hosts)) {
@@ -94,7 +102,7 @@ describe('a closed pool in a cluster', {
 
   cluster.step("the standby's worker closes the pool on its host, and check names the cause", async () => {
     await untilClosed(() => broken.stop('haproxy-13'));
-    assert.match(await succeed(['check']), /do not reach the master: it is closed to new clients.*: \w/);
+    assert.match(await check(), /do not reach the master: it is closed to new clients.*: \w/);
   });
 
   cluster.step('the pool opens when its worker is killed, and the next worker closes it again', async () => {
@@ -127,6 +135,6 @@ describe('a closed pool in a cluster', {
     await broken.startHaproxy('haproxy-13');
     for (const deadline = performance.now() + 60_000; (await write()) !== broken.pool.port; )
       assert.ok(performance.now() < deadline, 'the pool stays closed');
-    assert.doesNotMatch(await succeed(['check']), /do not reach the master/);
+    assert.doesNotMatch(await check(), /do not reach the master/);
   });
 });
