@@ -9,6 +9,7 @@
 #define PG_KEEPER_POOL_H
 
 #include "access/xact.h"
+#include "lib/stringinfo.h"
 #include "nodes/pg_list.h"
 #include "utils/guc_tables.h"
 
@@ -17,9 +18,12 @@
 /* How each of our hints ends. */
 #define POOL_BYPASS "connect to the write port, by default 5000, which bypasses the pool."
 
-/* Raises the error for state that another client would inherit.  "instead" ends before ", or". */
-#define PoolRefuse(message, instead) \
-	ereport(ERROR, errcode(ERRCODE_FEATURE_NOT_SUPPORTED), message, \
+/* How each of our messages ends, because many drivers show no hints. */
+#define POOL_ADVICE "; use the write port, by default 5000"
+
+/* Raises the error for state that another client would inherit.  "instead" begins the hint. */
+#define PoolRefuse(instead, format, ...) \
+	ereport(ERROR, errcode(ERRCODE_FEATURE_NOT_SUPPORTED), errmsg(format POOL_ADVICE, ##__VA_ARGS__), \
 			errdetail("Clients of the pool share their server sessions between transactions."), \
 			errhint("%s, or " POOL_BYPASS, instead))
 
@@ -82,6 +86,6 @@ extern void PoolDropPrepared(void);
 extern void PoolCheckUtility(Node *stmt);
 extern void PoolCheckFunction(Oid function);
 extern void PoolCheckTemporaryObjects(void);
-extern const char *PoolHintForError(const char *fields);
+extern StringInfo PoolExplainError(const char *fields, bool has_reservation_expired);
 
 #endif							/* PG_KEEPER_POOL_H */

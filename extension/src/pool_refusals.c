@@ -31,12 +31,14 @@ void
 PoolCheckUtility(Node *stmt)
 {
 	if (IsA(stmt, ListenStmt))
-		PoolRefuse(errmsg("LISTEN is not allowed through the pool"), "Poll instead");
+		PoolRefuse("Poll instead",
+				   "LISTEN is not allowed through the pool");
 	if (IsA(stmt, LoadStmt))
-		PoolRefuse(errmsg("LOAD is not allowed through the pool"), "Add the library to session_preload_libraries");
+		PoolRefuse("Add the library to session_preload_libraries",
+				   "LOAD is not allowed through the pool");
 	if (IsA(stmt, DeclareCursorStmt) && (((DeclareCursorStmt *) stmt)->options & CURSOR_OPT_HOLD) != 0)
-		PoolRefuse(errmsg("a cursor WITH HOLD is not allowed through the pool"),
-				   "Use a cursor inside a transaction (in Django, set DISABLE_SERVER_SIDE_CURSORS)");
+		PoolRefuse("Use a cursor without HOLD inside a transaction (in Django, set DISABLE_SERVER_SIDE_CURSORS)",
+				   "a cursor WITH HOLD is not allowed through the pool");
 }
 
 /* Call it when PostgreSQL prepares the call of a function. */
@@ -75,9 +77,8 @@ PoolCheckFunction(Oid function)
 			break;
 	}
 	if (instead != NULL)
-		PoolRefuse(errmsg("%s is not allowed through the pool, because its effect would outlive the transaction",
-						  get_func_name(function)),
-				   instead);
+		PoolRefuse(instead,
+				   "%s is not allowed through the pool, because its effect would outlive the transaction", get_func_name(function));
 }
 
 /* Call it before the commit of a transaction that has created an object. */
@@ -108,8 +109,8 @@ PoolCheckTemporaryObjects(void)
 		Form_pg_depend row = (Form_pg_depend) GETSTRUCT(tuple);
 		ObjectAddress object = {row->classid, row->objid, 0};
 
-		PoolRefuse(errmsg("the pool cannot keep the temporary %s beyond this transaction", getObjectDescription(&object, false)),
-				   "Use ON COMMIT DROP, drop it in the same transaction");
+		PoolRefuse("Use ON COMMIT DROP, drop it in the same transaction",
+				   "the pool cannot keep the temporary %s beyond this transaction", getObjectDescription(&object, false));
 	}
 	systable_endscan(scan);
 	table_close(dependencies, AccessShareLock);
@@ -124,20 +125,48 @@ error_field(const char *fields, char type)
 	return "";
 }
 
+/* Copies the fields of an ErrorResponse.  A code, message or routine other than NULL replaces the old one. */
+static StringInfo
+rewrite_error(const char *fields, const char *code, const char *message, const char *routine, const char *hint)
+{
+	StringInfo	result = makeStringInfo();
+
+	for (; *fields != '\0'; fields += strlen(fields) + 1)
+	{
+		const char *value = *fields == 'C' ? code : *fields == 'M' ? message : *fields == 'R' ? routine : NULL;
+
+		if (*fields != 'H')
+			appendStringInfo(result, "%c%s%s%c", *fields, value ? value : fields + 1, *fields == 'M' ? POOL_ADVICE : "", '\0');
+	}
+	appendStringInfo(result, "H%s, or " POOL_BYPASS "%c%c", hint, '\0', '\0');
+	return result;
+}
+
 /*
- * Some state is forgotten instead of refused, and its next use fails with
- * PostgreSQL's own error.  Given the fields of an ErrorResponse, this returns
- * the hint that such an error needs, or NULL.
+ * Some state is forgotten instead of refused, and its next use fails with one
+ * of PostgreSQL's errors.  Given the fields of an ErrorResponse, this returns
+ * them with our advice, or NULL for any other error.
  */
-const char *
-PoolHintForError(const char *fields)
+StringInfo
+PoolExplainError(const char *fields, bool has_reservation_expired)
 {
 	const char *code = error_field(fields, 'C');
 	const char *routine = error_field(fields, 'R');
 
+	if (has_reservation_expired)
+		return rewrite_error(fields, NULL, "the pool ends a client that prepares an unnamed statement and does not run it", NULL,
+							 "Give the statement a name");
 	if (strcmp(code, "55000") == 0 && (strcmp(routine, "lastval") == 0 || strcmp(routine, "currval_oid") == 0))
-		return "The pool forgets this value after each transaction. Use RETURNING, ask in the transaction of the INSERT, or " POOL_BYPASS;
+		return rewrite_error(fields, NULL, NULL, NULL,
+							 "The pool forgets this value after each transaction. Use RETURNING, ask in the transaction of the INSERT");
 	if (strcmp(code, "26000") == 0)
-		return "The pool keeps only a driver's named statements beyond a transaction. Use those, or " POOL_BYPASS;
+		return rewrite_error(fields, NULL, NULL, NULL,
+							 "The pool keeps only a driver's named statements beyond a transaction. Use those");
+
+	/* A driver expects a statement's old columns.  It prepares the statement anew if it gets PostgreSQL's error for that. */
+	if (strcmp(routine, "PoolCheckResultType") == 0 ||
+		(strcmp(routine, "PortalSetResultFormat") == 0 && strcmp(code, "08P01") == 0))
+		return rewrite_error(fields, "0A000", "cached plan must not change result type", "RevalidateCachedQuery",
+							 "After a migration, run \"pgkeeper proxy-config --renew-pools\"");
 	return NULL;
 }

@@ -255,22 +255,6 @@ prepare_for_next_client(void)
 }
 
 static int
-put_error(const char *fields, size_t length)
-{
-	const char *hint = has_reservation_expired
-		? "The client prepared an unnamed statement, and did not run it. Give the statement a name, or " POOL_BYPASS
-		: PoolHintForError(fields);
-	StringInfoData message;
-
-	if (hint == NULL)
-		return prev_methods->putmessage('E', fields, length);
-	initStringInfo(&message);
-	appendBinaryStringInfo(&message, fields, length - 1);
-	appendStringInfo(&message, "H%s%c%c", hint, '\0', '\0');
-	return prev_methods->putmessage('E', message.data, message.len);
-}
-
-static int
 put_ready(const char *status, size_t length)
 {
 	bool		needs_session = false;
@@ -298,6 +282,8 @@ put_ready(const char *status, size_t length)
 static int
 pool_putmessage(char type, const char *body, size_t length)
 {
+	StringInfo	explained;
+
 	if (type == 'S' && unflushed + 5 + length > MAX_UNFLUSHED_REPORT)
 	{
 		prev_methods->flush();
@@ -317,7 +303,9 @@ pool_putmessage(char type, const char *body, size_t length)
 		return put_ready(body, length);
 	if (phase == UNUSED || phase == IDLE)
 		phase = BUSY;
-	return type == 'E' ? put_error(body, length) : prev_methods->putmessage(type, body, length);
+	if (type == 'E' && (explained = PoolExplainError(body, has_reservation_expired)) != NULL)
+		return prev_methods->putmessage(type, explained->data, explained->len);
+	return prev_methods->putmessage(type, body, length);
 }
 
 /* Our hooks come last, so that pg_stat_statements and audit logs do not get the replays. */
@@ -354,7 +342,8 @@ before_commit(void)
 	may_have_set |= TransactionIdIsValid(GetTopTransactionIdIfAny());
 
 	if (may_have_set && !PoolFitsCarrier(PoolCheckSettings()))
-		PoolRefuse(errmsg("the settings of this client are too long for the pool"), "Use SET LOCAL");
+		PoolRefuse("Use SET LOCAL",
+				   "the settings of this client are too long for the pool");
 	PoolCheckPrepared();
 	if (has_created)
 		PoolCheckTemporaryObjects();

@@ -176,7 +176,8 @@ PoolCheckSettings(void)
 
 	PoolRestoreLoginSettings();
 	if (GetSessionUserId() != GetAuthenticatedUserId())
-		PoolRefuse(errmsg("SET SESSION AUTHORIZATION is not allowed through the pool"), "Use SET ROLE");
+		PoolRefuse("Use SET ROLE",
+				   "SET SESSION AUTHORIZATION is not allowed through the pool");
 	variables = PoolChangedVariables();
 	foreach(cell, variables)
 	{
@@ -184,9 +185,8 @@ PoolCheckSettings(void)
 
 		if (variable->stack != NULL && PoolCommittedValue(variable) != NULL &&
 			!is_transient(variable->name) && !may_set(variable))
-			PoolRefuse(errmsg("the pool cannot keep the setting \"%s\", because the role that logged in may not set it",
-							  variable->name),
-					   "Use SET LOCAL");
+			PoolRefuse("Use SET LOCAL",
+					   "the pool cannot keep the setting \"%s\", because the role that logged in may not set it", variable->name);
 	}
 	return collect_settings(variables);
 }

@@ -34,6 +34,7 @@
 typedef struct Origin
 {
 	MemoryContextCallback link;
+	int			column_count;
 	uint32		row_type;
 	uint32		syntax;
 	bool		reads_clock;
@@ -43,7 +44,8 @@ typedef struct Origin
 static List *prepared_names = NIL;
 
 static bool is_bound = false;	/* a Bind awaits its Execute */
-static bool is_described = false;	/* since that Bind */
+static bool is_described = false;	/* that Bind's columns were sent */
+static bool is_statement_described = false; /* since the last Bind */
 static bool has_own_unnamed = false;	/* the present client has parsed it */
 static bool is_unnamed_unused = false;	/* and has not run anything since */
 
@@ -63,7 +65,11 @@ PoolNoteMessage(char type)
 	{
 		case '2':				/* BindComplete */
 			is_bound = true;
-			is_described = is_unnamed_unused = false;
+			is_described = is_statement_described;
+			is_statement_described = is_unnamed_unused = false;
+			break;
+		case 't':				/* ParameterDescription */
+			is_statement_described = true;
 			break;
 		case 'T':				/* RowDescription */
 			is_described = true;
@@ -75,7 +81,7 @@ PoolNoteMessage(char type)
 			is_unnamed_unused = false;
 			break;
 		case 'Z':				/* ReadyForQuery */
-			is_bound = false;
+			is_bound = is_statement_described = false;
 			break;
 		default:
 			break;
@@ -90,12 +96,13 @@ PoolEndStatementCycle(void)
 	return is_unnamed_unused;
 }
 
+/* Of the first "count" columns. */
 static uint32
-hash_row_type(TupleDesc row)
+hash_row_type(TupleDesc row, int count)
 {
 	uint32		hash = 0;
 
-	for (int i = 0; row != NULL && i < row->natts; i++)
+	for (int i = 0; row != NULL && i < Min(count, row->natts); i++)
 	{
 		Form_pg_attribute column = TupleDescAttr(row, i);
 
@@ -146,7 +153,8 @@ origin_of(CachedPlanSource *source)
 	origin = MemoryContextAlloc(source->context, sizeof(Origin));
 	origin->link.func = marks_origin;
 	origin->link.arg = origin;
-	origin->row_type = hash_row_type(source->resultDesc);
+	origin->column_count = source->resultDesc != NULL ? source->resultDesc->natts : 0;
+	origin->row_type = hash_row_type(source->resultDesc, origin->column_count);
 	origin->syntax = syntax_of(source->query_string);
 	origin->reads_clock = has_clock_literal(source->query_string);
 	MemoryContextRegisterResetCallback(source->context, &origin->link);
@@ -160,6 +168,20 @@ origin_of(CachedPlanSource *source)
 	source->fixed_result = false;
 #endif
 	return origin;
+}
+
+/*
+ * A driver that has not asked for the columns may still expect the old ones.
+ * Only columns that were added at the end cannot give it a wrong value.
+ * PoolExplainError knows this error by the function's name.
+ */
+static void
+PoolCheckResultType(CachedPlanSource *source, const Origin *origin)
+{
+	if (!is_described && origin->row_type != hash_row_type(source->resultDesc, origin->column_count))
+		ereport(ERROR,
+				errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				errmsg("cached plan must not change result type"));
 }
 
 /* Call it before each execution. */
@@ -178,8 +200,8 @@ PoolCheckBoundStatement(void)
 	if (ActivePortal->prepStmtName == NULL)
 	{
 		if (!has_own_unnamed)
-			PoolRefuse(errmsg("the unnamed prepared statement is from an earlier transaction, and may be another client's"),
-					   "Give the statement a name");
+			PoolRefuse("Give the statement a name",
+					   "the unnamed prepared statement is from an earlier transaction, and may be another client's");
 		return;
 	}
 	if ((statement = FetchPreparedStatement(ActivePortal->prepStmtName, false)) == NULL)
@@ -188,15 +210,10 @@ PoolCheckBoundStatement(void)
 	origin = origin_of(source);
 
 	if (origin->syntax != syntax_of(source->query_string))
-		PoolRefuse(errmsg("another client has prepared this statement with another client_encoding or standard_conforming_strings"),
-				   "Pass the text as a parameter");
+		PoolRefuse("Pass the text as a parameter",
+				   "another client has prepared this statement with another client_encoding or standard_conforming_strings");
 
-	/* A driver that does not ask for the columns may still expect the old ones.  Drivers know this error. */
-	if (!is_described && origin->row_type != hash_row_type(source->resultDesc))
-		ereport(ERROR,
-				errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				errmsg("cached plan must not change result type"),
-				errhint("After a migration, run \"pgkeeper proxy-config --renew-pools\", or " POOL_BYPASS));
+	PoolCheckResultType(source, origin);
 
 	if (origin->reads_clock)
 	{
@@ -264,9 +281,8 @@ void
 PoolCheckPrepared(void)
 {
 	if (prepared_names != NIL)
-		PoolRefuse(errmsg("the pool cannot keep the statement \"%s\" of PREPARE beyond this transaction",
-						  (char *) linitial(prepared_names)),
-				   "Use the driver's prepared statements, DEALLOCATE it in the same transaction");
+		PoolRefuse("Use the driver's prepared statements, DEALLOCATE it in the same transaction",
+				   "the pool cannot keep the statement \"%s\" of PREPARE beyond this transaction", (char *) linitial(prepared_names));
 }
 
 /* Call it at an abort, which PREPARE would survive. */

@@ -15,7 +15,7 @@ export const alwaysInCi = [
     'integration/servers',
     `add-node-password assumptions clone-command commands-refused copy-inside copy-source
     former-master gate-build gate-neighbours gate-permit gate-subscription gate-watcher half-rewound
-    logical-stop master-again older-source poll private-server promotion-watch
+    logical-stop master-again older-source poll pool-differential pooled-sessions private-server promotion-watch
     registry-addresses registry-clone-name registry-concurrency registry-conninfo
     registry-locks registry-polling registry-promoted registry-replicas registry-rights
     registry-tables registry-upgrade registry-worker-warning registry-writers replacement resignation
@@ -27,5 +27,5 @@ export const alwaysInCi = [
 /** These also run on the newest version of PostgreSQL. */
 export const alwaysOnNewest = inFolder(
   'integration/servers',
-  'assumptions gate poll version-facts vote-sessions',
+  'assumptions gate poll pool-differential version-facts vote-sessions',
 );

@@ -41,6 +41,8 @@ const versionFiles = [
   'servers/join-access',
   'servers/master-again',
   'servers/poll',
+  'servers/pool-differential',
+  'servers/pooled-sessions',
   'servers/registry-conninfo',
   'servers/registry-defaults',
   'servers/registry-functions',

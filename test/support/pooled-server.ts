@@ -31,6 +31,14 @@ export interface PooledOptions {
   readonly settings?: Readonly<Record<string, string>>;
 }
 
+export interface Wire {
+  readonly connection: pg.Connection & {
+    connect(port: number, host: string): void;
+    startup(config: object): void;
+  };
+  exchange(send: (connection: pg.Connection) => void): Promise<readonly string[]>;
+}
+
 /** Every role is trusted. The ordinary role `app` owns the database `app`. */
 export class PooledServer {
   readonly folder = makeTestFolder();
@@ -151,6 +159,32 @@ ${isMarked ? `track_extra_parameters = ${tracked}` : ''}
     client.on('error', () => undefined);
     await client.connect();
     return client;
+  }
+
+  /** A pooled connection for single messages of the protocol. `exchange` adds a Sync, and resolves with the rows. */
+  async wire(): Promise<Wire> {
+    const connection = new pg.Connection() as Wire['connection'];
+    const ready = () =>
+      new Promise<string[]>((resolve, reject) => {
+        const rows: string[] = [];
+        connection.removeAllListeners('dataRow').removeAllListeners('errorMessage');
+        connection.on('dataRow', ({ fields }) => rows.push(fields.join()));
+        let failure: unknown = null;
+        connection.on('errorMessage', (error) => {
+          failure = error;
+        });
+        connection.once('readyForQuery', () => (failure === null ? resolve(rows) : reject(failure)));
+      });
+    connection.on('error', () => undefined).connect(this.port, host);
+    connection.startup({ user: 'app', database: 'app' });
+    await ready();
+    const exchange = (send: (connection: pg.Connection) => void) => {
+      const answer = ready();
+      send(connection);
+      connection.sync();
+      return answer;
+    };
+    return { connection, exchange };
   }
 
   /** Pauses the pool, swaps the roles of the servers, and resumes the pool. */

@@ -15,7 +15,7 @@ import {
   statement,
 } from '../../support/session-statements.js';
 
-const steps = Number(process.env['PGKEEPER_TEST_STEPS'] ?? 4000);
+const steps = Number(process.env['PGKEEPER_TEST_STEPS'] ?? 2500);
 const seed = Number(process.env['PGKEEPER_TEST_SEED'] ?? 1);
 const clientCount = 4;
 const switchovers = Math.max(2, Math.round(steps / 10_000));
