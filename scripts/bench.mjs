@@ -15,7 +15,7 @@ build();
 const programs = await Programs.prepare(
   ['mainPaths'],
   [
-    ...(runs(/\bpath\b/) ? [{ name: 'integration/parallel/pool-rules' }] : []),
+    ...(runs(/\b(path|pooled)\b/) ? [{ name: 'integration/parallel/pool-rules' }] : []),
     ...(runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : []),
     ...(runs(/\b(restore|restoretest|archive)\b/) ? [{ name: 'integration/parallel/restore-test' }] : []),
   ],

@@ -12,6 +12,7 @@ import { whyNoHosts } from '../support/hosts.js';
 import { whyNoEviction } from '../support/page-cache.js';
 import { hasPatroni } from '../support/patroni.js';
 import { whyNoPgBackRest } from '../support/pgbackrest.js';
+import { whyNoPooledServer } from '../support/pooled-server.js';
 import { whyMissing } from '../support/shipped-config.js';
 import { whyNoSlowLinks } from '../support/slow-link.js';
 import { whyNoUpgrade } from '../support/upgrade-scene.js';
@@ -26,6 +27,7 @@ import { measureLostPool } from './lost-pool.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
 import { Comparison } from './peers/comparison.js';
 import { measurePeers, peerParts } from './peers/schedule.js';
+import { measurePooledSessions } from './pooled-sessions.js';
 import { measureRandomFaults } from './random-faults.js';
 import { measureDetection, measureRelease } from './release.js';
 import { measureRestore } from './restore.js';
@@ -94,6 +96,7 @@ const cases = {
     what: "whether a later commit can be restored after the master's host is lost under bulk writes",
   },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
+  pooled: { runs: 7, what: "the CPU time that it costs to keep a pool's clients apart" },
   path: {
     runs: 7,
     what: 'three proxies with pools: their idle CPU, the wait in a crash and a switchover, and pgbench, against none',
@@ -278,6 +281,7 @@ for (const nodes of [3, 2])
   );
 await run(['archive'], measureLostHosts, () => whyNoPgBackRest() || null);
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);
+await run(['pooled'], measurePooledSessions, () => whyNoPooledServer || null);
 await run(
   ['path'],
   (runs) => measureClientPath(site, runs),
