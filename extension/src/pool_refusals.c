@@ -167,6 +167,6 @@ PoolExplainError(const char *fields, bool has_reservation_expired)
 	if (strcmp(routine, "PoolCheckResultType") == 0 ||
 		(strcmp(routine, "PortalSetResultFormat") == 0 && strcmp(code, "08P01") == 0))
 		return rewrite_error(fields, "0A000", "cached plan must not change result type", "RevalidateCachedQuery",
-							 "After a migration, run \"pgkeeper proxy-config --renew-pools\"");
+							 "A migration has changed the statement's columns. Prepare it anew");
 	return NULL;
 }

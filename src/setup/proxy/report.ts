@@ -219,7 +219,6 @@ function poolNotes({ request, outcome, written: { pool } }: Result): readonly st
       ? [`needs PgBouncer ${oldestPgBouncer} or newer, for prepared statements`]
       : []),
     'takes password logins of ordinary roles; superusers, LISTEN and session locks need the other ports',
-    'needs pgkeeper proxy-config --renew-pools after a migration that changes columns',
     ...(tls
       ? [`${tls.isRequired ? 'requires TLS, as your client rules do' : 'offers TLS'}, with ${tls.certFile}`]
       : []),
