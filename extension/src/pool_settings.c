@@ -314,6 +314,8 @@ PoolApplySettings(List *entries, List *login)
 
 		variable = GateLookUpSetting(entry->name);
 		before = variable != NULL && (variable->flags & GUC_REPORT) ? GetConfigOptionByName(entry->name, NULL, false) : NULL;
+		if (before != NULL && strcmp(before, entry->value) == 0)
+			continue;
 		set_as_client(entry->name, entry->value, GUC_ACTION_SET);
 
 		/* Drivers spell the default in many ways, such as utf-8. */
