@@ -20,6 +20,7 @@
 #include "nodes/execnodes.h"
 
 #include "gate.h"
+#include "pool.h"
 
 /*
  * A statement may run inside another library's callback, where PostgreSQL does
@@ -38,6 +39,7 @@ leading_callback(XactEvent event, void *arg)
 	{
 		case XACT_EVENT_PRE_COMMIT:
 		case XACT_EVENT_PRE_PREPARE:
+			PoolBeforeCommit();
 			GateBeginCommit();
 			break;
 		case XACT_EVENT_COMMIT:

@@ -46,6 +46,7 @@ typedef struct PoolEntry
 
 /* pool_session.c */
 extern void PoolDefineSettings(void);
+extern void PoolBeforeCommit(void);
 
 /* pool_carrier.c */
 extern const char *PoolTrackParameters(const char *mark);

@@ -107,11 +107,11 @@ report_part(int number, const char *value)
 	report(psprintf(PART_PREFIX "%d", number), value);
 }
 
-/* libpq reads default_transaction_read_only for target_session_attrs. */
+/* Servers before 16 lack scram_iterations, but libpq hashes new passwords with the reported number. */
 static void
 report_constant(const char *name)
 {
-	report(name, pg_strcasecmp(name, "default_transaction_read_only") == 0 ? "off" : "default");
+	report(name, pg_strcasecmp(name, "scram_iterations") == 0 ? "4096" : "default");
 }
 
 /*
@@ -381,8 +381,11 @@ PoolReadReplay(const char *text, bool is_unused_session)
 			has_other_name = true;
 	}
 
-	/* A search_path of the login can smuggle a statement in, which would run with the last client's settings. */
-	if (has_part && has_other_statement)
+	/*
+	 * PgBouncer does not quote a login's search_path.  A statement in it, or a
+	 * comment that hides the parts, would get the last client's settings.
+	 */
+	if (has_part ? has_other_statement : strstr(text, ";SET " PART_PREFIX) != NULL)
 		ereport(FATAL,
 				errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				errmsg("a setting that a client of the pool has given at login is invalid"));

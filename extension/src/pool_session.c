@@ -88,6 +88,7 @@ static char *pool_version;
 
 static bool may_have_set = false;	/* since the carrier was reported */
 static bool has_created = false;	/* an object, in this transaction */
+static bool is_commit_checked = false;
 
 /* See reserve_session. */
 static uint64 token = 0;
@@ -335,9 +336,21 @@ mark_session(void)
 	phase = MARKED;
 }
 
-static void
-before_commit(void)
+/*
+ * Refuses the commit of a pooled client that leaves state behind.  The commit
+ * gate calls this too, before a library such as postgres_fdw commits elsewhere.
+ */
+void
+PoolBeforeCommit(void)
 {
+	MemoryContext before;
+
+	if (phase < UNUSED || phase > BUSY || is_commit_checked)
+		return;
+
+	/* A procedure that commits in a loop calls us in a context that lasts. */
+	before = MemoryContextSwitchTo(TopTransactionContext);
+
 	/* A trigger in C can change a setting without any hook. */
 	may_have_set |= TransactionIdIsValid(GetTopTransactionIdIfAny());
 
@@ -347,7 +360,8 @@ before_commit(void)
 	PoolCheckPrepared();
 	if (has_created)
 		PoolCheckTemporaryObjects();
-	has_created = false;
+	is_commit_checked = true;
+	MemoryContextSwitchTo(before);
 }
 
 static void
@@ -366,14 +380,12 @@ pool_xact_callback(XactEvent event, void *arg)
 		phase = REPLAYED;
 	}
 	else if (is_commit)
-		before_commit();
+		PoolBeforeCommit();
 	else if (phase == REPLAYING || phase == REPLAYED)
 		phase = BROKEN;
 	else
-	{
 		PoolDropPrepared();
-		has_created = false;
-	}
+	has_created = is_commit_checked = false;
 }
 
 /* A default of a role or a database must not mark direct sessions. */

@@ -106,13 +106,24 @@ reset_variable(const char *name)
 	set_config_option(name, NULL, PGC_SUSET, PGC_S_SESSION, GUC_ACTION_SET, true, ERROR, false);
 }
 
+/* A placeholder keeps "context" and "role", and PostgreSQL checks them when its library loads. */
+static void
+set_variable(const char *name, const char *value, GucContext context, Oid role, GucSource source, GucAction action)
+{
+#if PG_VERSION_NUM >= 150000
+	set_config_option_ext(name, value, context, source, role, action, true, ERROR, false);
+#else
+	set_config_option(name, value, context, source, action, true, ERROR, false);
+#endif
+}
+
+/* Never with the rights of a SECURITY DEFINER function that may be running. */
 static void
 set_as_client(const char *name, const char *value, GucAction action)
 {
-	struct config_generic *variable = GateLookUpSetting(name);
-	bool		is_granted = variable != NULL && variable->context == PGC_SUSET && may_set(variable);
+	Oid			client = GetSessionUserId();
 
-	set_config_option(name, value, is_granted ? PGC_SUSET : PGC_USERSET, PGC_S_SESSION, action, true, ERROR, false);
+	set_variable(name, value, superuser_arg(client) ? PGC_SUSET : PGC_USERSET, client, PGC_S_SESSION, action);
 }
 
 /* The client's settings as they will be when the transaction has committed. */
@@ -149,21 +160,29 @@ collect_settings(List *variables)
 	return entries;
 }
 
-/* What a login trigger has set holds for every client of the session. */
+/*
+ * What a login trigger has set holds for every client of the session.  Any role
+ * can mark its own session, so each value keeps the rights with which it was set.
+ */
 void
 PoolKeepSettingsAsDefaults(void)
 {
-	List	   *entries = collect_settings(PoolChangedVariables());
+	List	   *variables = PoolChangedVariables();
 	ListCell   *cell;
 
-	foreach(cell, entries)
+	foreach(cell, variables)
 	{
-		PoolEntry  *entry = lfirst(cell);
+		struct config_generic *variable = lfirst(cell);
+		char	   *value = variable->stack != NULL || is_transient(variable->name) ? NULL : PoolCommittedValue(variable);
+		Oid			role = InvalidOid;
 
-		if (entry->kind != POOL_SESSION)
+		if (value == NULL)
 			continue;
-		SetConfigOption(entry->name, entry->value, PGC_SUSET, PGC_S_OVERRIDE);
-		reset_variable(entry->name);
+#if PG_VERSION_NUM >= 150000
+		role = variable->srole;
+#endif
+		set_variable(variable->name, value, variable->scontext, role, PGC_S_OVERRIDE, GUC_ACTION_SET);
+		reset_variable(variable->name);
 	}
 }
 
@@ -183,8 +202,13 @@ PoolCheckSettings(void)
 	{
 		struct config_generic *variable = lfirst(cell);
 
-		if (variable->stack != NULL && PoolCommittedValue(variable) != NULL &&
-			!is_transient(variable->name) && !may_set(variable))
+		if (variable->stack == NULL || is_transient(variable->name) || PoolCommittedValue(variable) == NULL)
+			continue;
+
+		/* PostgreSQL rejects a change once any client of a session has used a temporary table. */
+		if (strcmp(variable->name, "temp_buffers") == 0)
+			PoolRefuse("Use ALTER ROLE ... SET", "the pool cannot keep the setting \"temp_buffers\"");
+		if (!may_set(variable))
 			PoolRefuse("Use SET LOCAL",
 					   "the pool cannot keep the setting \"%s\", because the role that logged in may not set it", variable->name);
 	}

@@ -16,6 +16,7 @@
 #include "common/string.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "parser/analyze.h"
 #include "parser/parse_expr.h"
 #include "parser/parser.h"
 #include "pgtime.h"
@@ -81,7 +82,7 @@ PoolNoteMessage(char type)
 			is_unnamed_unused = false;
 			break;
 		case 'Z':				/* ReadyForQuery */
-			is_bound = is_statement_described = false;
+			is_statement_described = false;
 			break;
 		default:
 			break;
@@ -92,6 +93,7 @@ PoolNoteMessage(char type)
 bool
 PoolEndStatementCycle(void)
 {
+	is_bound = false;
 	has_own_unnamed = is_unnamed_unused;
 	return is_unnamed_unused;
 }
@@ -156,7 +158,8 @@ origin_of(CachedPlanSource *source)
 	origin->column_count = source->resultDesc != NULL ? source->resultDesc->natts : 0;
 	origin->row_type = hash_row_type(source->resultDesc, origin->column_count);
 	origin->syntax = syntax_of(source->query_string);
-	origin->reads_clock = has_clock_literal(source->query_string);
+	origin->reads_clock = source->raw_parse_tree != NULL && analyze_requires_snapshot(source->raw_parse_tree) &&
+		has_clock_literal(source->query_string);
 	MemoryContextRegisterResetCallback(source->context, &origin->link);
 
 	/*

@@ -49,9 +49,10 @@ default_pool_size = ${sessions - spareOf(sessions)}
 ; Only the end of a session admits a waiting login. So idle sessions end at once, and busy ones take turns.
 server_idle_timeout = 1
 server_lifetime = 10
-; A login may wait for a free session as long as a query does.
+; A login or a cancel request may wait for a free session as long as a query does.
 server_connect_timeout = ${waitSeconds}
 client_login_timeout = ${waitSeconds}
+cancel_wait_timeout = ${waitSeconds}
 ; pgkeeper reads this comment from the running pool.
 server_check_query = ${`select 1 -- ${sessions} sessions ${checksum}`.trim()}
 `;

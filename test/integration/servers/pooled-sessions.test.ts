@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import type pg from 'pg';
+import pg from 'pg';
 import { trackedParameters } from '../../../src/proxy/pool-session.js';
 import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
@@ -151,10 +151,59 @@ describe('a pooled session', { skip: whyNoPooledServer, concurrency: false }, ()
     );
   });
 
+  test("lets no role set a superuser's setting of a library that loads later", async () => {
+    const name = 'plpgsql.variable_conflict';
+    await admin.query("create function definer() returns int security definer language sql as 'select 1'");
+    const marked = kept(await pool.direct());
+    await marked.query(`set ${name} = use_column`);
+    await marked.query("begin; set local pg_keeper.pool = 'on'; commit");
+    await marked.query('do $$ begin end $$');
+    assert.equal(await setting(marked, name), 'error');
+
+    await pool.restartPool();
+    const forger = await client();
+    await forger.query('select');
+    await forger.query(`SET pgk.p0='-l${name}=use_column;';`);
+    await assert.rejects(forger.query('do $$ begin perform definer(); end $$'), /permission denied to set/);
+  });
+
+  test('needs no memory for the commits of a procedure', async () => {
+    await admin.query('grant pg_read_all_stats to app; grant select on pg_backend_memory_contexts to app');
+    await admin.query('grant execute on function pg_get_backend_memory_contexts to app');
+    await (await client()).query(`do $$ begin
+      for i in 1..50000 loop commit; end loop;
+      assert (select sum(total_bytes) from pg_backend_memory_contexts) < 20e6; end $$`);
+  });
+
+  test('refuses a commit before a foreign server commits', async () => {
+    await admin.query(`create extension postgres_fdw; create table remote (n int);
+      create server own foreign data wrapper postgres_fdw options (host '${pool.host}', port '${pool.master.port}', dbname 'app');
+      create user mapping for app server own options (user 'postgres', password_required 'false');
+      create foreign table far (n int) server own options (table_name 'remote'); grant all on far to app`);
+    await refused((await client()).query('create temp table t (); insert into far values (1)'), /temporary/);
+    assert.equal(await value(admin, 'select count(*)::int from remote'), 0);
+  });
+
+  test('reports a number of iterations with which libpq can hash a password', async () => {
+    const one = new pg.Client({ host: pool.host, port: pool.port, user: 'app' });
+    const reports = new Map<string, string>();
+    one.connection.on('parameterStatus', (report) =>
+      reports.set(report.parameterName, report.parameterValue),
+    );
+    await kept(one).connect();
+    assert.equal(reports.get('scram_iterations'), '4096');
+  });
+
   test("runs no statement from a login's search_path with the last client's settings", async () => {
-    await (await client()).query("set app.secret = 'x'");
-    const smuggler = await client({ options: '-c search_path=public;create\\ table\\ stolen()' });
-    await assert.rejects(smuggler.query('select'), { severity: 'FATAL' });
+    for (const path of [
+      'public;create\\ table\\ stolen()',
+      'tenant--1',
+      'public;create\\ table\\ stolen()--',
+    ]) {
+      await (await client()).query("set app.secret = 'x'");
+      const smuggler = await client({ options: `-c search_path=${path}` });
+      await assert.rejects(smuggler.query('select'), { severity: 'FATAL' }, path);
+    }
     assert.equal(await value(admin, "select to_regclass('stolen')"), null);
   });
 
@@ -174,6 +223,8 @@ describe('a pooled session', { skip: whyNoPooledServer, concurrency: false }, ()
       await pool.master.changeSettings({ default_transaction_read_only: wanted });
       await until(`it is ${wanted}`, async () => (await setting(one, 'transaction_read_only')) === wanted);
       assert.equal(await setting(await client(), 'transaction_read_only'), wanted);
+      const writer = await client({ options: '-c default_transaction_read_only=off' });
+      assert.equal(await setting(writer, 'transaction_read_only'), 'off');
     }
   });
 
@@ -205,6 +256,7 @@ describe('a pooled session', { skip: whyNoPooledServer, concurrency: false }, ()
     const one = await client();
     await admin.query('create extension dblink');
     await refused(one.query("select dblink_connect('c', '')"), /dblink_connect/);
+    await refused(one.query("set temp_buffers = '8MB'"), /temp_buffers/);
     await refused(one.query('set seed = 0.5'), /setseed/);
     await refused(one.query('prepare p as select 1'), /"p" of PREPARE/);
     await one.query('begin; prepare p as select 1; rollback');
