@@ -8,6 +8,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { chownSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { gateLibrary } from '../../../src/process/gate-library.js';
 import { hasServerProcess } from '../../../src/process/processes.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { environmentBeside } from '../../../src/process/start-configuration.js';
@@ -23,7 +24,12 @@ import { withLogs } from '../../support/safety.js';
 import { installation, keepalive, SetupHost, setupFolder } from '../../support/setup-host.js';
 import { whyMissing } from '../../support/shipped-config.js';
 
-const skip = whyNoHosts() ?? whyMissing('haproxy-13', 'pgbouncer-13') ?? whyNoPgBackRest();
+// The manual's commands name no folder for the module, which the pool needs.
+const whyNoModule =
+  gateLibrary(installation.binDirectory, () => undefined) === 'installed'
+    ? null
+    : 'this PostgreSQL lacks the module; run the file with --full';
+const skip = whyNoHosts() ?? whyMissing('haproxy-13', 'pgbouncer-13') ?? whyNoModule ?? whyNoPgBackRest();
 
 describe('the whole cluster goes back in time', { concurrency: false, skip }, () => {
   const network = new Hosts(['n1', 'n2', 'n3']);
