@@ -33,6 +33,7 @@ typedef enum PoolEntryKind
 	POOL_LOGIN = 'l',			/* given at login, so RESET returns to it */
 	POOL_SESSION = 's',			/* from SET or set_config */
 	POOL_DEFINED = 'u',			/* a custom setting that exists, but is unset */
+	POOL_COLUMNS = 'c',			/* what the client expects of a statement */
 	POOL_TOKEN = 't'			/* makes the carrier differ from all others */
 } PoolEntryKind;
 
@@ -43,6 +44,14 @@ typedef struct PoolEntry
 	const char *name;
 	const char *value;
 } PoolEntry;
+
+/* Whether the client has asked for the columns of the statement that it now runs. */
+typedef enum PoolDescribed
+{
+	POOL_NOT_DESCRIBED,
+	POOL_STATEMENT_DESCRIBED,
+	POOL_PORTAL_DESCRIBED
+} PoolDescribed;
 
 /* pool_session.c */
 extern void PoolDefineSettings(void);
@@ -82,6 +91,14 @@ extern void PoolNotePrepare(const char *name);
 extern bool PoolDeallocate(const char *name, bool is_top_level);
 extern void PoolCheckPrepared(void);
 extern void PoolDropPrepared(void);
+
+/* pool_columns.c */
+extern bool PoolExpectsColumns(uint32 statement, uint32 columns, PoolDescribed described);
+extern bool PoolFindsColumnsChanged(uint32 statement, uint32 columns);
+extern void PoolForgetOutdatedColumns(void);
+extern bool PoolColumnsHaveChanged(void);
+extern List *PoolColumnEntries(void);
+extern void PoolRestoreColumns(List *entries);
 
 /* pool_refusals.c */
 extern void PoolCheckUtility(Node *stmt);

@@ -235,9 +235,9 @@ take_escaped(char **position, char end)
 #define TOKEN_LENGTH 23
 
 /*
- * Returns false if the settings do not fit.  Names that are only defined come
- * last, and may be left out: an application that uses SET LOCAL must not fail
- * for the number of its names.
+ * Returns false if the settings do not fit.  Names that are only defined, and
+ * expected columns, come last and may be left out: an application must not fail
+ * for the number of its names in SET LOCAL, or of its statements.
  */
 static bool
 encode(StringInfo text, List *entries)
@@ -254,7 +254,7 @@ encode(StringInfo text, List *entries)
 		if (text->len > PART_COUNT * PART_LENGTH - TOKEN_LENGTH)
 		{
 			text->data[text->len = length] = '\0';
-			return entry->kind == POOL_DEFINED;
+			return entry->kind == POOL_DEFINED || entry->kind == POOL_COLUMNS;
 		}
 	}
 	return true;
@@ -439,6 +439,7 @@ PoolApplyReplay(void)
 {
 	MemoryContext before = MemoryContextSwitchTo(replay_context);
 
+	PoolRestoreColumns(carried);
 	PoolApplySettings(carried, given);
 	MemoryContextSwitchTo(before);
 }

@@ -226,7 +226,7 @@ static bool
 prepare_for_next_client(void)
 {
 	bool		needs_session = PoolEndStatementCycle();
-	bool		has_changed = may_have_set || needs_session || token != 0;
+	bool		has_changed = may_have_set || needs_session || token != 0 || PoolColumnsHaveChanged();
 
 	if (phase == BROKEN)
 		ereport(FATAL,
@@ -244,7 +244,7 @@ prepare_for_next_client(void)
 	else if (token == 0)
 		token = (uint64) GetCurrentStatementStartTimestamp() << 22 | MyProcPid;
 	if (has_changed)
-		PoolReportCarrier(PoolRememberedSettings(), token);
+		PoolReportCarrier(list_concat_copy(PoolRememberedSettings(), PoolColumnEntries()), token);
 
 	/* Forgets lastval and currval. */
 	ResetSequenceCaches();

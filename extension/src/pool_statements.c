@@ -21,6 +21,7 @@
 #include "parser/parser.h"
 #include "pgtime.h"
 #include "tcop/pquery.h"
+#include "tcop/tcopprot.h"
 #include "utils/array.h"
 #include "utils/memutils.h"
 #include "utils/plancache.h"
@@ -35,17 +36,17 @@
 typedef struct Origin
 {
 	MemoryContextCallback link;
-	int			column_count;
 	uint32		row_type;
 	uint32		syntax;
 	bool		reads_clock;
+	bool		has_star;
 } Origin;
 
 /* The names that PREPARE has made in this transaction, in TopMemoryContext. */
 static List *prepared_names = NIL;
 
 static bool is_bound = false;	/* a Bind awaits its Execute */
-static bool is_described = false;	/* that Bind's columns were sent */
+static PoolDescribed described = POOL_NOT_DESCRIBED;	/* for that Bind */
 static bool is_statement_described = false; /* since the last Bind */
 static bool has_own_unnamed = false;	/* the present client has parsed it */
 static bool is_unnamed_unused = false;	/* and has not run anything since */
@@ -58,37 +59,6 @@ PoolNoteParse(void)
 		has_own_unnamed = is_unnamed_unused = true;
 }
 
-/* Call it for each message to the client. */
-void
-PoolNoteMessage(char type)
-{
-	switch (type)
-	{
-		case '2':				/* BindComplete */
-			is_bound = true;
-			is_described = is_statement_described;
-			is_statement_described = is_unnamed_unused = false;
-			break;
-		case 't':				/* ParameterDescription */
-			is_statement_described = true;
-			break;
-		case 'T':				/* RowDescription */
-			is_described = true;
-			break;
-		case '3':				/* CloseComplete */
-		case 'C':				/* CommandComplete */
-		case 'E':				/* ErrorResponse */
-		case 'I':				/* EmptyQueryResponse */
-			is_unnamed_unused = false;
-			break;
-		case 'Z':				/* ReadyForQuery */
-			is_statement_described = false;
-			break;
-		default:
-			break;
-	}
-}
-
 /* Call it when the session may go to another client.  Returns true if this one is about to run its unnamed statement. */
 bool
 PoolEndStatementCycle(void)
@@ -98,13 +68,12 @@ PoolEndStatementCycle(void)
 	return is_unnamed_unused;
 }
 
-/* Of the first "count" columns. */
 static uint32
-hash_row_type(TupleDesc row, int count)
+hash_row_type(TupleDesc row)
 {
 	uint32		hash = 0;
 
-	for (int i = 0; row != NULL && i < Min(count, row->natts); i++)
+	for (int i = 0; row != NULL && i < row->natts; i++)
 	{
 		Form_pg_attribute column = TupleDescAttr(row, i);
 
@@ -138,6 +107,16 @@ has_clock_literal(const char *text)
 	return false;
 }
 
+/* Whether a migration can change the number or order of the columns.  It leaves out count(*) and comments. */
+static bool
+has_star(const char *text)
+{
+	for (const char *star = text; (star = strchr(star, '*')) != NULL; star++)
+		if (star != text && star[-1] != '(' && star[-1] != '/' && star[1] != '/')
+			return true;
+	return pg_strncasecmp(text, "table", 5) == 0;
+}
+
 static void
 marks_origin(void *arg)
 {
@@ -155,8 +134,8 @@ origin_of(CachedPlanSource *source)
 	origin = MemoryContextAlloc(source->context, sizeof(Origin));
 	origin->link.func = marks_origin;
 	origin->link.arg = origin;
-	origin->column_count = source->resultDesc != NULL ? source->resultDesc->natts : 0;
-	origin->row_type = hash_row_type(source->resultDesc, origin->column_count);
+	origin->has_star = source->resultDesc != NULL && has_star(source->query_string);
+	origin->row_type = hash_row_type(source->resultDesc);
 	origin->syntax = syntax_of(source->query_string);
 	origin->reads_clock = source->raw_parse_tree != NULL && analyze_requires_snapshot(source->raw_parse_tree) &&
 		has_clock_literal(source->query_string);
@@ -173,18 +152,68 @@ origin_of(CachedPlanSource *source)
 	return origin;
 }
 
-/*
- * A driver that has not asked for the columns may still expect the old ones.
- * Only columns that were added at the end cannot give it a wrong value.
- * PoolExplainError knows this error by the function's name.
- */
-static void
-PoolCheckResultType(CachedPlanSource *source, const Origin *origin)
+static uint32
+hash_text(const CachedPlanSource *source)
 {
-	if (!is_described && origin->row_type != hash_row_type(source->resultDesc, origin->column_count))
+	return hash_bytes((const unsigned char *) source->query_string, strlen(source->query_string));
+}
+
+/* PoolExplainError knows this error by the function's name. */
+static void
+PoolCheckResultType(bool is_expected)
+{
+	if (!is_expected)
 		ereport(ERROR,
 				errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				errmsg("cached plan must not change result type"));
+}
+
+/* PostgreSQL's own error comes instead of BindComplete, and some drivers prepare anew only then. */
+static void
+check_bind(void)
+{
+	Portal		portal = GetPortalByName("");
+	PreparedStatement *statement = portal && portal->prepStmtName ? FetchPreparedStatement(portal->prepStmtName, false) : NULL;
+	CachedPlanSource *source = statement ? statement->plansource : NULL;
+
+	/* The unnamed portal may be from an earlier Bind. */
+	if (source != NULL && source->query_string == debug_query_string && origin_of(source)->has_star)
+		PoolCheckResultType(!PoolFindsColumnsChanged(hash_text(source), hash_row_type(source->resultDesc)));
+}
+
+/* Call it for each message to the client. */
+void
+PoolNoteMessage(char type)
+{
+	switch (type)
+	{
+		case '2':				/* BindComplete */
+			if (!is_statement_described)
+				check_bind();
+			is_bound = true;
+			described = is_statement_described ? POOL_STATEMENT_DESCRIBED : POOL_NOT_DESCRIBED;
+			is_statement_described = is_unnamed_unused = false;
+			break;
+		case 't':				/* ParameterDescription */
+			is_statement_described = true;
+			PoolForgetOutdatedColumns();
+			break;
+		case 'T':				/* RowDescription */
+			if (described == POOL_NOT_DESCRIBED)
+				described = POOL_PORTAL_DESCRIBED;
+			break;
+		case '3':				/* CloseComplete */
+		case 'C':				/* CommandComplete */
+		case 'E':				/* ErrorResponse */
+		case 'I':				/* EmptyQueryResponse */
+			is_unnamed_unused = false;
+			break;
+		case 'Z':				/* ReadyForQuery */
+			is_statement_described = false;
+			break;
+		default:
+			break;
+	}
 }
 
 /* Call it before each execution. */
@@ -216,7 +245,14 @@ PoolCheckBoundStatement(void)
 		PoolRefuse("Pass the text as a parameter",
 				   "another client has prepared this statement with another client_encoding or standard_conforming_strings");
 
-	PoolCheckResultType(source, origin);
+	/*
+	 * A driver that has not asked for the columns may still expect old ones.
+	 * Tracking every statement for each client would make all carriers differ,
+	 * so one without a star is compared only with its first execution here.
+	 */
+	PoolCheckResultType(origin->has_star
+						? PoolExpectsColumns(hash_text(source), hash_row_type(source->resultDesc), described)
+						: described != POOL_NOT_DESCRIBED || origin->row_type == hash_row_type(source->resultDesc));
 
 	if (origin->reads_clock)
 	{

@@ -76,7 +76,7 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .addOption(
       new Option(
         '--renew-pools',
-        'make all pools open new server connections, for example after a schema migration',
+        'make all pools open new server connections, for example after you have changed the default of TimeZone',
       ).conflicts(['out', 'removePool']),
     )
     .option('--timeout <duration>', 'how long to wait for the workers in each step', '30s')

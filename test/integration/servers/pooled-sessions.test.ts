@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
 import pg from 'pg';
+import postgres from 'postgres';
 import { trackedParameters } from '../../../src/proxy/pool-session.js';
 import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
@@ -291,16 +292,25 @@ describe('a pooled session', { skip: whyNoPooledServer, concurrency: false }, ()
         c.execute({}, true);
       });
     assert.deepEqual(await run(), ['a']);
-    await one.query("alter table posts add body text default 'b'");
-    assert.deepEqual(await run(), ['a,b']);
-    await one.query('alter table posts drop title');
+    await one.query("alter table posts add body text default 'b', drop title");
     // Drivers prepare the statement anew for an error from this routine.
-    await assert.rejects(run(), {
-      code: '0A000',
-      routine: 'RevalidateCachedQuery',
-      message: /result type.*5000/,
-    });
+    const outdated = { code: '0A000', routine: 'RevalidateCachedQuery', message: /result type.*5000/ };
+    await assert.rejects(run(), outdated);
+    await pool.command('RECONNECT');
+    await assert.rejects(run(), outdated);
+    await undescribed.exchange((c) => c.describe({ type: 'S', name: 'all' }, true));
+    assert.deepEqual(await run(), ['b']);
     assert.equal(await prepared(one, 'select * from posts'), 'b');
+  });
+
+  test('gives postgres.js the right columns after a migration, on a session that is new', async () => {
+    const sql = kept(postgres({ host: pool.host, port: pool.port, user: 'app', max: 1 }));
+    await sql`create table people as select 1 as id`;
+    const read = async () => [...(await sql`select p.*, 500 as balance from people p`)];
+    assert.deepEqual([await read(), await read()].flat(), Array(2).fill({ id: 1, balance: 500 }));
+    await admin.query('alter table people add logins int default 0');
+    await pool.command('RECONNECT');
+    assert.deepEqual([await read(), await read()].flat(), Array(2).fill({ id: 1, logins: 0, balance: 500 }));
   });
 
   test('refuses a shared statement whose text means something else to this client', async () => {
