@@ -410,6 +410,14 @@ function addUri(program: Command, finish: Finish): void {
       ).conflicts(['reads', 'replicas', 'targetSessionAttrs']),
     )
     .addOption(
+      new Option(
+        '--haproxy [port]',
+        "list HAProxy's write port on the pools' hosts, for sessions that cannot use a pool",
+      )
+        .preset('5000')
+        .conflicts(['pools', 'reads', 'replicas', 'targetSessionAttrs']),
+    )
+    .addOption(
       new Option('--reads', 'prefer a standby; short for --target-session-attrs prefer-standby').conflicts(
         'targetSessionAttrs',
       ),

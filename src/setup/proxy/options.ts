@@ -70,7 +70,7 @@ export interface ProxyRequest extends Tuning {
 /** Both programs read such a host as one word. */
 export const isPlainHost = (host: string): boolean => isIP(host) !== 0 || /^\w[\w.-]*$/.test(host);
 
-function portOf(flag: string, text: string): number {
+export function portOf(flag: string, text: string): number {
   if (!/^\d+$/.test(text) || Number(text) < 1 || Number(text) > 65_535)
     throw wrongUsage(`${flag}: "${text}" is no port; give a number from 1 to 65535`);
   return Number(text);

@@ -1,6 +1,6 @@
 /** HAProxy and PgBouncer in front of a cluster from `init` and `join`, while nodes, options and clients change. */
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -86,6 +86,20 @@ describe('the second day of a proxy', {
   after(async () => {
     proxy?.remove();
     await cluster.remove();
+  });
+
+  cluster.step('uri --haproxy bypasses the pool, and warns of a port that does not answer', async () => {
+    const { host, port } = proxy.write;
+    const printed = await succeed('uri', '--haproxy', String(port), '--client-user', 'app');
+    const uri = `postgresql://app@${host}:${port}/postgres?target_session_attrs=read-write&connect_timeout=3`;
+    assert.ok(printed.includes(uri) && !printed.includes('warning'), printed);
+    const args = ['-XAtc', 'listen jobs', uri];
+    const env = { ...process.env, PGPASSWORD: 'app' };
+    assert.equal(
+      execFileSync(join(installation.binDirectory, 'psql'), args, { env, encoding: 'utf8' }),
+      'LISTEN\n',
+    );
+    assert.match(await succeed('uri', '--haproxy', String(await freePort(host))), /answers on none/);
   });
 
   cluster.step('the options last, and an edited file is kept', async () => {

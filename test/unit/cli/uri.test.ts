@@ -123,6 +123,8 @@ test('invalid options are usage errors', async () => {
     [['--driver', 'libpq', '--jdbc'], /cannot be used with/],
     [['--pools'], /needs --client-user/],
     [['--pools', '--reads'], /cannot be used with/],
+    [['--haproxy', '--pools'], /cannot be used with/],
+    [['--haproxy', '70000'], /"70000" is no port/],
     [['--client-user', ''], /must not be empty/],
     [['--target-session-attrs', 'replica'], /Allowed choices/],
     [['--reads', '--target-session-attrs', 'any'], /cannot be used with/],

@@ -80,7 +80,7 @@ export function nodePostgresAdvice(timeoutSeconds: number): readonly string[] {
   return [
     'node-postgres takes only one host, so no URI lets it find the master. Put a proxy in front of the nodes:',
     '  pgkeeper proxy-config --pooler --install',
-    "Connect to the pool's port, or to 5000 for LISTEN and SET. Without a handler for errors, a lost session ends the process:",
+    "Connect to the pool's port, or to 5000 for LISTEN and session locks. Without a handler for errors, a lost session ends the process:",
     `  const pool = new pg.Pool({ connectionString: 'postgresql://USER@127.0.0.1:6432/DATABASE', connectionTimeoutMillis: ${timeoutSeconds * 1000} });`,
     "  pool.on('error', console.error).on('connect', (client) => client.on('error', console.error));",
     'For the pools of several hosts: pgkeeper uri --pools --driver node-postgres --client-user USER',

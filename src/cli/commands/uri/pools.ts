@@ -16,7 +16,9 @@ export interface Pools {
 }
 
 /** The settings are alike on all nodes, so the session's node answers for the cluster. */
-export async function readPools(session: Session): Promise<Pools> {
+export async function registeredPools(
+  session: Session,
+): Promise<{ readonly conninfos: readonly string[]; readonly silenceSeconds: number }> {
   const { settings, problems } = settingsOfNode(await pollAsked(session), 'node');
   if (settings === null)
     throw new CommandFailure(exitCodes.failed, "this node's settings of pgkeeper are invalid", problems);
@@ -25,14 +27,18 @@ export async function readPools(session: Session): Promise<Pools> {
     throw new CommandFailure(exitCodes.failed, 'no pool with a TCP address is registered', [
       'On each host: pgkeeper proxy-config --pooler --install',
     ]);
-  // For pools that this host does not reach: `proxy-config` gives a pool TLS if the servers have it.
-  const { rows } = await session.client.query<{ ssl: string }>('show ssl').catch((error: unknown) => {
-    throw sqlFailure(error);
-  });
   const { keepaliveTimeMs, keepaliveCount, pgbouncerTimeoutMs } = settings;
   return {
     conninfos,
     silenceSeconds: silenceSecondsOf(keepaliveTimeMs * keepaliveCount, pgbouncerTimeoutMs),
-    hasTls: (await poolsOfferTls(conninfos)) ?? rows[0]?.ssl === 'on',
   };
+}
+
+export async function readPools(session: Session): Promise<Pools> {
+  const pools = await registeredPools(session);
+  // For pools that this host does not reach: `proxy-config` gives a pool TLS if the servers have it.
+  const { rows } = await session.client.query<{ ssl: string }>('show ssl').catch((error: unknown) => {
+    throw sqlFailure(error);
+  });
+  return { ...pools, hasTls: (await poolsOfferTls(pools.conninfos)) ?? rows[0]?.ssl === 'on' };
 }

@@ -12,6 +12,7 @@ import {
   withoutService,
 } from '../../../postgres/client/connection-parameters.js';
 import { defaultPort, wholeConninfo } from '../../../postgres/client/node-address.js';
+import { portOf } from '../../../setup/proxy/options.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
@@ -23,7 +24,8 @@ import {
   nodePostgresAdvice,
 } from './driver-forms.js';
 import { poolFormFor } from './pool-forms.js';
-import { readPools } from './pools.js';
+import { poolsOfferTls } from './pool-tls.js';
+import { readPools, registeredPools } from './pools.js';
 import type { Address, SessionAttrs, UriParts } from './uri-formats.js';
 
 export interface UriOptions extends ConnectionOptions {
@@ -32,6 +34,8 @@ export interface UriOptions extends ConnectionOptions {
   readonly clientUser?: string;
   readonly clientDbname?: string;
   readonly pools?: boolean;
+  /** HAProxy's write port. */
+  readonly haproxy?: string;
   readonly reads?: boolean;
   readonly replicas?: boolean;
   readonly targetSessionAttrs: SessionAttrs;
@@ -43,8 +47,9 @@ export interface UriOptions extends ConnectionOptions {
 export async function runUri(options: UriOptions): Promise<ExitCode> {
   if (options.clientUser === '' || options.clientDbname === '')
     throw wrongUsage('--client-user and --client-dbname must not be empty');
-  const { driver, connectTimeout } = options;
+  const { driver, connectTimeout, haproxy } = options;
   const given = connectTimeout === undefined ? null : secondsOf(connectTimeout);
+  const writePort = haproxy === undefined ? null : String(portOf('--haproxy', haproxy));
   if (options.pools === true) {
     if (options.clientUser === undefined)
       throw wrongUsage(
@@ -62,10 +67,13 @@ export async function runUri(options: UriOptions): Promise<ExitCode> {
     else print(notes.join('\n'));
     return exitCodes.done;
   }
-  const timeout = given ?? (driver === undefined ? null : defaultTimeoutSeconds);
+  const timeout = given ?? (driver === undefined && writePort === null ? null : defaultTimeoutSeconds);
   const parts = await withSession(conninfoOf(options), async (session) => ({
     ...loginOf(session, options),
-    places: [...(options.replicas === true ? await replicaRanks(session) : []), ...(await placesOf(session))],
+    places:
+      writePort !== null
+        ? await proxyPlaces(session, writePort)
+        : [...(options.replicas === true ? await replicaRanks(session) : []), ...(await placesOf(session))],
     attrs:
       options.reads === true || options.replicas === true ? 'prefer-standby' : options.targetSessionAttrs,
     timeoutSeconds: timeout,
@@ -172,6 +180,16 @@ async function placesOf({ client }: Session): Promise<readonly Address[]> {
       'On the master: pgkeeper add-node NAME CONNINFO',
     ]);
   return rows.map(({ conninfo }) => placeOf(conninfo));
+}
+
+/** The cluster registers only pools, and each of them has an HAProxy on its host. */
+async function proxyPlaces(session: Session, port: string): Promise<readonly Address[]> {
+  const hosts = [...new Set((await registeredPools(session)).conninfos.map((one) => placeOf(one).host))];
+  if ((await poolsOfferTls(hosts.map((host) => `host=${host} port=${port}`))) === null)
+    printStderr(
+      `warning: from here, port ${port} answers on none of the pools' hosts. If HAProxy has another write port, give it: --haproxy PORT`,
+    );
+  return hosts.map((host) => ({ host, port }));
 }
 
 /** Only a replica that answers can show that it has no delay. */
