@@ -1,20 +1,17 @@
 // Installs programs of Debian 13 into a folder. Debian 12's PgBouncer is too old for prepared statements.
-import { mkdirSync, readdirSync, readlinkSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { machine } from 'node:os';
-import { basename, join } from 'node:path';
-import { downloadDebianPackages, downloadWithDependencies } from './debian-files.mjs';
-import { installOnce, output, settingsForSuites, useOwnLibraries, writeLauncher } from './debian-release.mjs';
+import { join } from 'node:path';
+import {
+  installOnce,
+  keepLinksInside,
+  output,
+  unpackFromSuite,
+  useOwnLibraries,
+  writeLauncher,
+} from './debian-release.mjs';
 
-/**
- * Unpacks `packages` into `place`, with those of their dependencies whose file names match `dependencies`.
- * The packages of `alone` come without their dependencies.
- */
-function unpack(packages, dependencies, place, work, alone = []) {
-  const commands = [[...downloadWithDependencies, ...packages], ...alone.map((name) => ['download', name])];
-  const isNeeded = (name) => dependencies.test(name) || [...packages, ...alone].includes(name.split('_')[0]);
-  for (const file of downloadDebianPackages(commands, work, settingsForSuites(['trixie'], work)))
-    if (isNeeded(basename(file))) output('dpkg-deb', ['--extract', file, place]);
-}
+const unpack = (...args) => unpackFromSuite('trixie', ...args);
 
 /** The folder with `pgbouncer` and `haproxy`, or null if they cannot be had. The first call installs them. */
 export function debian13Proxies(place) {
@@ -68,15 +65,6 @@ export function debian13Patroni(place) {
       writeLauncher(join(bin, name), [python, '-I', join(place, 'usr/bin', name)]);
   });
   return isInstalled ? bin : null;
-}
-
-/** Points each absolute symbolic link below `place` at the file below `place`. Java finds its settings by such links. */
-function keepLinksInside(place) {
-  for (const link of output('find', [place, '-type', 'l', '-lname', '/*']).split('\n').filter(Boolean)) {
-    const target = join(place, readlinkSync(link));
-    rmSync(link);
-    symlinkSync(target, link);
-  }
 }
 
 /**

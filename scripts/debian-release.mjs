@@ -1,10 +1,19 @@
 // Takes programs from another release of Debian than this machine's. This needs no root.
 // The programs get that release's own C library, so they run on an older Debian too.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { machine } from 'node:os';
-import { join } from 'node:path';
-import { unpackDebianPackages } from './debian-files.mjs';
+import { basename, join } from 'node:path';
+import { downloadDebianPackages, downloadWithDependencies, unpackDebianPackages } from './debian-files.mjs';
 
 const keyring = '/usr/share/keyrings/debian-archive-keyring.gpg';
 export const output = (program, args) => execFileSync(program, args, { encoding: 'utf8', stdio: 'pipe' });
@@ -40,6 +49,26 @@ export function settingsForSuites(suites, work, { preferences = '', type = 'deb'
     'APT::Default-Release=',
     'Acquire::Languages=none',
   ];
+}
+
+/**
+ * Unpacks `packages` into `place`, with those of their dependencies whose file names match `dependencies`.
+ * The packages of `alone` come without their dependencies.
+ */
+export function unpackFromSuite(suite, packages, dependencies, place, work, alone = []) {
+  const commands = [[...downloadWithDependencies, ...packages], ...alone.map((name) => ['download', name])];
+  const isNeeded = (name) => dependencies.test(name) || [...packages, ...alone].includes(name.split('_')[0]);
+  for (const file of downloadDebianPackages(commands, work, settingsForSuites([suite], work)))
+    if (isNeeded(basename(file))) output('dpkg-deb', ['--extract', file, place]);
+}
+
+/** Points each absolute symbolic link below `place` at the file below `place`. Java finds its settings by such links. */
+export function keepLinksInside(place) {
+  for (const link of output('find', [place, '-type', 'l', '-lname', '/*']).split('\n').filter(Boolean)) {
+    const target = join(place, readlinkSync(link));
+    rmSync(link);
+    symlinkSync(target, link);
+  }
 }
 
 const isElf = (file) => readFileSync(file).subarray(0, 4).toString('latin1') === '\x7fELF';

@@ -1,6 +1,6 @@
 // `npm run hosts [-- PATTERN]`: installs the .deb or .rpm on Debian hosts with systemd as PID 1, and runs test/hosts.
 // The hosts are systemd-nspawn containers in network namespaces, so this needs root.
-// test/hosts/applications and test/hosts/libraries run on loopback, and need neither those hosts nor root.
+// test/hosts/applications, frameworks and libraries run on loopback, and need neither those hosts nor root.
 // test/hosts/applications-lost-host and -one-name make network namespaces of their own, and are skipped without root.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
@@ -17,7 +17,7 @@ import { Programs } from './tests/programs.mjs';
 import { minute, round } from './tests/rounds.mjs';
 import { finish } from './tests/summary.mjs';
 
-const usage = `npm run hosts [-- PATTERN]   (root only, except for the patterns applications and libraries)
+const usage = `npm run hosts [-- PATTERN]   (root only, except for the patterns applications, frameworks and libraries)
   PATTERN   run only the files of test/hosts whose path contains it; separate several with commas
   --case TEXT   run only the first step of a cluster, and those whose name contains TEXT`;
 const { values, positionals } = readArguments({
@@ -29,8 +29,11 @@ const [pattern = ''] = positionals;
 const jobs = jobsIn('hosts', pattern);
 if (jobs.length === 0) wrongUsage(`no file of test/hosts has "${pattern}" in its path`, usage);
 const withApplications = jobs.filter(({ name }) => name.startsWith('hosts/applications'));
+const withFrameworks = jobs.filter(({ name }) => name.startsWith('hosts/frameworks'));
 const withLibraries = jobs.filter(({ name }) => name.startsWith('hosts/libraries'));
-const onHosts = jobs.filter((job) => ![...withApplications, ...withLibraries].includes(job));
+const onHosts = jobs.filter(
+  (job) => ![...withApplications, ...withFrameworks, ...withLibraries].includes(job),
+);
 const onDebian13 = onHosts.filter(({ name }) =>
   /^hosts\/(guide|growth|growth-last-release|whole-restore|lifecycle|last-release|idle-cost|pools|removed-units|routine-tasks)$/.test(
     name,
@@ -157,6 +160,14 @@ async function runApplications() {
   });
 }
 
+async function runFrameworks() {
+  const programs = await Programs.prepare(['applications', 'mainPaths']);
+  if (!programs.useFrameworks()) wrongUsage('the frameworks need apt and npm, which fetch them', usage);
+  const { environment = {} } = (await programs.mainServer(process.env.PGKEEPER_TEST_BIN)) ?? {};
+  const files = withEnvironment(withFrameworks, { PGKEEPER_HOSTS_CASE: values.case, ...environment });
+  await round('frameworks through the pool', files, { concurrency: 1, timeoutMs: 20 * minute });
+}
+
 async function runLibraries() {
   const environment =
     (await Programs.prepare(['mainPaths'])).serverWithLibraries() ??
@@ -171,6 +182,7 @@ installDependencies();
 compile();
 build();
 if (withApplications.length > 0) await runApplications();
+if (withFrameworks.length > 0) await runFrameworks();
 if (withLibraries.length > 0) await runLibraries();
 if (onDebian13.length > 0) await runOnDebian13();
 if (onDebian12.length > 0) await runOnDebian12();

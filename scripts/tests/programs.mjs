@@ -14,6 +14,7 @@ import {
 import { debianManagers, debianServerHeaders, unpackDebianPackages } from '../debian-files.mjs';
 import { quoted, writeLauncher } from '../debian-release.mjs';
 import { debianUnstableServer, toolsOf } from '../debian-server.mjs';
+import { installFrameworks } from '../frameworks.mjs';
 import { condaServer, loadSource, root, systemServer } from '../setup.mjs';
 import { useNode } from './runtime.mjs';
 import { readWithFixtures } from './sources.mjs';
@@ -259,6 +260,13 @@ export class Programs {
   serverWithLibraries() {
     const server = debian13Server(join(this.#folder, 'programs', 'debian-13-server'));
     return server === null ? null : { ...server.environment, PGKEEPER_TEST_BIN: server.binDirectory };
+  }
+
+  /** Puts the programs of test/hosts/frameworks on PATH. Returns false if they cannot be had. */
+  useFrameworks() {
+    const folders = installFrameworks(join(this.#folder, 'programs'));
+    if (folders !== null) process.env.PATH = [...folders, process.env.PATH].join(delimiter);
+    return folders !== null;
   }
 
   /** The newest major version that can be had. */

@@ -1,0 +1,22 @@
+import os
+from urllib.parse import urlsplit
+
+url = urlsplit(os.environ["DATABASE_URL"])
+DATABASES = {
+    "default": {
+        "ENGINE": "django.db.backends.postgresql",
+        "HOST": url.hostname,
+        "PORT": url.port,
+        "USER": url.username,
+        "PASSWORD": url.password,
+        "NAME": url.path[1:],
+    }
+}
+if "APP_REMEDY" in os.environ:
+    DATABASES["default"]["DISABLE_SERVER_SIDE_CURSORS"] = True
+INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "blog"]
+DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
+SECRET_KEY = "test"
+# The server has another zone, so Django sets this one at each login.
+TIME_ZONE = "Asia/Tokyo"
+USE_TZ = False

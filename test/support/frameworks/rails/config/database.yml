@@ -1,0 +1,3 @@
+production:
+  url: <%= ENV["DATABASE_URL"] %>
+  <%= "advisory_locks: false" if ENV["APP_REMEDY"] %>
