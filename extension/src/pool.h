@@ -94,7 +94,7 @@ extern void PoolDropPrepared(void);
 
 /* pool_columns.c */
 extern bool PoolExpectsColumns(uint32 statement, uint32 columns, PoolDescribed described);
-extern bool PoolFindsColumnsChanged(uint32 statement, uint32 columns);
+extern bool PoolFindsColumnsChanged(uint32 statement, uint32 columns, bool has_failed);
 extern void PoolForgetOutdatedColumns(void);
 extern bool PoolColumnsHaveChanged(void);
 extern List *PoolColumnEntries(void);

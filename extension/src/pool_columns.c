@@ -22,6 +22,10 @@
 /* Stands for the columns once the client has got the error. */
 #define OUTDATED 0
 
+/* The low bits of any other value.  The second marks a driver that describes statements rather than portals. */
+#define KNOWN 1
+#define BY_STATEMENT 2
+
 typedef struct Expectation
 {
 	uint32		statement;
@@ -63,9 +67,9 @@ PoolExpectsColumns(uint32 statement, uint32 columns, PoolDescribed described)
 	/* libpq asks at each execution.  Its clients need no entries, and so keep equal carriers. */
 	if (described == POOL_PORTAL_DESCRIBED && count == 0)
 		return true;
-	columns |= 1;
+	columns = (columns & ~BY_STATEMENT) | KNOWN | (described == POOL_STATEMENT_DESCRIBED ? BY_STATEMENT : 0);
 	expected = find_or_add(statement, columns);
-	if (expected == NULL || expected->columns == columns)
+	if (expected == NULL || (expected->columns | BY_STATEMENT) == (columns | BY_STATEMENT))
 		return true;
 	next = described == POOL_NOT_DESCRIBED ? OUTDATED : columns;
 	has_changed |= expected->columns != next;
@@ -73,12 +77,16 @@ PoolExpectsColumns(uint32 statement, uint32 columns, PoolDescribed described)
 	return next != OUTDATED;
 }
 
-/* Call it at a Bind.  Returns true only once, because the client may then ask for the columns after its next Bind. */
+/*
+ * Call it at the end of a Bind.  Returns true if the client expects other
+ * columns, and is not known to ask for them after a Bind, or if the Bind fails
+ * anyway.  The client then counts as told.
+ */
 bool
-PoolFindsColumnsChanged(uint32 statement, uint32 columns)
+PoolFindsColumnsChanged(uint32 statement, uint32 columns, bool has_failed)
 {
 	for (int i = 0; i < count; i++)
-		if (expectations[i].statement == statement && expectations[i].columns != OUTDATED)
+		if (expectations[i].statement == statement && (has_failed || (expectations[i].columns & BY_STATEMENT) != 0))
 			return !PoolExpectsColumns(statement, columns, POOL_NOT_DESCRIBED);
 	return false;
 }

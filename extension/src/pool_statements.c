@@ -168,17 +168,17 @@ PoolCheckResultType(bool is_expected)
 				errmsg("cached plan must not change result type"));
 }
 
-/* PostgreSQL's own error comes instead of BindComplete, and some drivers prepare anew only then. */
-static void
-check_bind(void)
+/* Whether a Bind is in progress whose client expects other columns. */
+static bool
+is_binding_outdated(bool has_failed)
 {
 	Portal		portal = GetPortalByName("");
 	PreparedStatement *statement = portal && portal->prepStmtName ? FetchPreparedStatement(portal->prepStmtName, false) : NULL;
 	CachedPlanSource *source = statement ? statement->plansource : NULL;
 
 	/* The unnamed portal may be from an earlier Bind. */
-	if (source != NULL && source->query_string == debug_query_string && origin_of(source)->has_star)
-		PoolCheckResultType(!PoolFindsColumnsChanged(hash_text(source), hash_row_type(source->resultDesc)));
+	return source != NULL && source->query_string == debug_query_string && has_star(source->query_string) &&
+		PoolFindsColumnsChanged(hash_text(source), hash_row_type(source->resultDesc), has_failed);
 }
 
 /* Call it for each message to the client. */
@@ -188,8 +188,8 @@ PoolNoteMessage(char type)
 	switch (type)
 	{
 		case '2':				/* BindComplete */
-			if (!is_statement_described)
-				check_bind();
+			/* PostgreSQL's own error comes instead of this, and some drivers prepare anew only then. */
+			PoolCheckResultType(is_statement_described || !is_binding_outdated(false));
 			is_bound = true;
 			described = is_statement_described ? POOL_STATEMENT_DESCRIBED : POOL_NOT_DESCRIBED;
 			is_statement_described = is_unnamed_unused = false;
@@ -202,9 +202,12 @@ PoolNoteMessage(char type)
 			if (described == POOL_NOT_DESCRIBED)
 				described = POOL_PORTAL_DESCRIBED;
 			break;
+		case 'E':				/* ErrorResponse */
+			is_binding_outdated(true);
+			is_unnamed_unused = false;
+			break;
 		case '3':				/* CloseComplete */
 		case 'C':				/* CommandComplete */
-		case 'E':				/* ErrorResponse */
 		case 'I':				/* EmptyQueryResponse */
 			is_unnamed_unused = false;
 			break;

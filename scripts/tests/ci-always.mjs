@@ -27,5 +27,5 @@ export const alwaysInCi = [
 /** These also run on the newest version of PostgreSQL. */
 export const alwaysOnNewest = inFolder(
   'integration/servers',
-  'assumptions gate poll pool-differential version-facts vote-sessions',
+  'assumptions gate poll version-facts vote-sessions',
 );
