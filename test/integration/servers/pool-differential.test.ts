@@ -91,7 +91,7 @@ describe('pooled and direct clients get the same answers', { skip: whyNoPooledSe
   async function compare(twins: Twins, { text, protocol, mayBeRefused }: Statement): Promise<boolean> {
     const { pooled, direct, history } = twins;
     history.push(`${text.slice(0, 300)} -- ${protocol}`);
-    const context = `seed ${seed}:\n${history.slice(-25).join('\n')}\n${pool.master.lastLog()}`;
+    const context = `seed ${seed}:\n${history.slice(-25).join('\n')}`;
     const answer = await pooled.run(text, protocol);
     const isRefused = 'error' in answer && answer.isRefusal;
     if (isRefused) {
