@@ -88,7 +88,10 @@ export function addRejoin(program: Command, finish: Finish): void {
   addSettingsOptions(addConnectionOptions(command), settingsOfRejoin)
     .option('--from <conninfo>', 'the master (default: ask the nodes that this server knows)')
     .option('--copy', 'make a fresh copy without trying pg_rewind')
-    .option('--remove-old', 'with --copy: delete data that cannot start, instead of moving them aside')
+    .option(
+      '--remove-old',
+      "with --copy: delete data that cannot start, or a former master's data that leave no room",
+    )
     .option('--timeout <duration>', 'how long each step may go without progress', '60s')
     .option('--json', 'print JSON')
     .action(async (options) => {

@@ -41,7 +41,7 @@ export interface RejoinRequest extends RejoinWatcher {
   readonly copyBecause: string | null;
   /** The old data may be removed first, if the copy cannot be made beside them. */
   readonly mayEmpty: boolean;
-  /** Set if the old data cannot start. */
+  /** Set if the old data cannot start, or if the operator gives them up. */
   readonly damaged?: DamagedData | undefined;
   /** primary_conninfo with which the server comes back. */
   readonly follow: string;
@@ -68,7 +68,11 @@ export async function rejoinServer(control: ServerControl, request: RejoinReques
   // Check first, so that a running server is not stopped for a rejoin that cannot be made.
   control.refuseUnknownFormat();
   const isCopy = request.copyBecause !== null || control.unfinished() !== null;
-  const plan = isCopy ? await control.prepareCopy(source, request.mayEmpty, request.damaged) : undefined;
+  const old = {
+    damaged: request.damaged,
+    hasOwnWal: request.sameNumberTwice && request.damaged !== 'remove',
+  };
+  const plan = isCopy ? await control.prepareCopy(source, request.mayEmpty, old) : undefined;
   await control.prepareRejoin();
   if (plan?.whyEmptied !== undefined && request.copyBecause === copyReasons['copy-missing-wal'])
     await requireOtherStandby(control, source);
@@ -144,9 +148,11 @@ async function renew(
       ? { ...asked, sameNumberTwice: true, copyBecause: asked.copyBecause ?? copyReasons['other-wal'] }
       : asked;
   const { copyBecause } = request;
-  const notKept = (await setAside(control, request)) + (await archive(control, request));
+  const aside = await setAside(control, request);
+  const notKept = aside.trouble + (await archive(control, request));
+  const hasOwnWal = (aside.hasOwnWal || request.sameNumberTwice) && request.damaged !== 'remove';
   if (copyBecause !== null) {
-    const left = await control.copy(source, mayEmpty, epoch, { ...request, earlierPlan });
+    const left = await control.copy(source, mayEmpty, epoch, { ...request, earlierPlan, hasOwnWal });
     return `fresh copy: ${copyBecause}${notKept}${left}`;
   }
   const rewind = await control.rewind(source, epoch);
@@ -156,18 +162,24 @@ async function renew(
     const logs = lostLogs.length === 0 ? '' : `; these logs could not be kept: ${lostLogs.join(', ')}`;
     return `rewound with pg_rewind${notKept}${logs}`;
   }
-  const left = await control.copy(source, mayEmpty, epoch);
+  const left = await control.copy(source, mayEmpty, epoch, { hasOwnWal });
   return `fresh copy, since a rewind was not possible (${rewind.reason})${notKept}${left}`;
 }
 
 /** Never throws, because the node must rejoin even if its lost WAL cannot be saved. */
-async function setAside(control: ServerControl, request: RejoinRequest): Promise<string> {
+async function setAside(
+  control: ServerControl,
+  request: RejoinRequest,
+): Promise<{ readonly hasOwnWal: boolean; readonly trouble: string }> {
   try {
     const lost = await control.setLostWalAside(request.source, request.sameNumberTwice);
     if (lost !== null) request.onLost(lost);
-    return '';
+    return { hasOwnWal: lost !== null, trouble: '' };
   } catch (error) {
-    return `; could not check for WAL that only this server had (${messageOf(error)})`;
+    return {
+      hasOwnWal: true,
+      trouble: `; could not check for WAL that only this server had (${messageOf(error)})`,
+    };
   }
 }
 

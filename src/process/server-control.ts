@@ -26,7 +26,12 @@ import type { CloneCommand } from './copy/fill-options.js';
 import { restoreFromAside } from './copy/kept-files.js';
 import { setLostWalAside } from './copy/lost-wal.js';
 import { hasOtherWal } from './copy/other-wal.js';
-import { type DamagedData, planReplacement, type ReplacementPlan } from './copy/replacement.js';
+import {
+  type DamagedData,
+  hasOutsideParts,
+  planReplacement,
+  type ReplacementPlan,
+} from './copy/replacement.js';
 import { type RewindOutcome, rewindTo } from './copy/rewind.js';
 import { markStale } from './copy/stale-mark.js';
 import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from './copy/unfinished-data.js';
@@ -85,7 +90,7 @@ export interface ServerControlOptions {
 
 export const defaultLostWalLimitBytes = 1024 ** 3;
 
-interface CopyOptions extends Pick<CopyRequest, 'onProgress' | 'earlierPlan'> {
+interface CopyOptions extends Pick<CopyRequest, 'onProgress' | 'earlierPlan' | 'hasOwnWal'> {
   readonly damaged?: DamagedData | undefined;
 }
 
@@ -145,9 +150,9 @@ export interface ServerControl {
    * Throws if no copy can be made. The server may still be running. `mayEmpty`: the old data may be removed
    * before the copy exists.
    */
-  prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan>;
+  prepareCopy(source: string, mayEmpty: boolean, options?: CopyOptions): Promise<ReplacementPlan>;
   /** Like prepareCopy, but changes nothing, and does not read the source's data. */
-  planCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan>;
+  planCopy(source: string, mayEmpty: boolean, options?: CopyOptions): Promise<ReplacementPlan>;
   /** Keeps this node from being promoted until it has caught up (I36). */
   markStale(): void;
   /** Resolves with remarks on the method and on old data that could not be removed, or with ''. */
@@ -507,8 +512,9 @@ class LocalServerControl implements ServerControl {
       writeArchiveAccess(this.#data, configuredSettings(this.#data), true);
   }
 
-  #copyRequest(source: string, mayEmpty: boolean, damaged?: DamagedData): CopyRequest {
+  #copyRequest(source: string, mayEmpty: boolean, { damaged, hasOwnWal = false }: CopyOptions): CopyRequest {
     return {
+      hasOwnWal,
       keepOld: damaged === 'keep',
       isOutdated: damaged === 'remove',
       source,
@@ -517,6 +523,8 @@ class LocalServerControl implements ServerControl {
       binDirectory: this.#binDirectory(),
       command: {
         ...(this.#options.cloneCommand?.() ?? { text: '', nodeName: '' }),
+        // Unlike pg_basebackup, the command would need those directories empty.
+        ...(hasOwnWal && hasOutsideParts(this.#data) && { text: '' }),
         environment: serverEnvironment(this.#data),
         // A broken backup must not keep the node out of the cluster.
         onFailure: (detail) => this.#options.onNote?.({ code: 'clone-command-failed', details: { detail } }),
@@ -525,26 +533,22 @@ class LocalServerControl implements ServerControl {
     };
   }
 
-  async prepareCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan> {
-    return prepareCopy(this.#copyRequest(source, mayEmpty, damaged));
+  async prepareCopy(source: string, mayEmpty: boolean, options: CopyOptions = {}): Promise<ReplacementPlan> {
+    return prepareCopy(this.#copyRequest(source, mayEmpty, options));
   }
 
-  async planCopy(source: string, mayEmpty: boolean, damaged?: DamagedData): Promise<ReplacementPlan> {
-    return planReplacement({ ...this.#copyRequest(source, mayEmpty, damaged), isDryRun: true });
+  async planCopy(source: string, mayEmpty: boolean, options: CopyOptions = {}): Promise<ReplacementPlan> {
+    return planReplacement({ ...this.#copyRequest(source, mayEmpty, options), isDryRun: true });
   }
 
   markStale(): void {
     markStale(this.#data);
   }
 
-  async copy(
-    source: string,
-    mayEmpty: boolean,
-    epoch = 0,
-    { damaged, onProgress, earlierPlan }: CopyOptions = {},
-  ): Promise<string> {
+  async copy(source: string, mayEmpty: boolean, epoch = 0, options: CopyOptions = {}): Promise<string> {
+    const { onProgress, earlierPlan } = options;
     const { how, old, trouble } = await copyFrom({
-      ...this.#copyRequest(source, mayEmpty, damaged),
+      ...this.#copyRequest(source, mayEmpty, options),
       epoch,
       ...(onProgress && { onProgress }),
       earlierPlan,

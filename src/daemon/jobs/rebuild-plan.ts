@@ -58,7 +58,10 @@ export async function previewRebuild(
 ): Promise<RebuildPreview> {
   control.refuseUnknownFormat();
   const isKept = mode === 'copy-damaged' && control.unfinished() === null;
-  const { where, whyEmptied } = await control.planCopy(source, mayEmpty, isKept ? 'keep' : undefined);
+  const { where, whyEmptied } = await control.planCopy(source, mayEmpty, {
+    damaged: isKept ? 'keep' : undefined,
+    hasOwnWal: mode === 'copy-other-history',
+  });
   if (where === 'emptied')
     return { oldData: 'removed-first', why: whyEmptied ?? 'they are half copied or half rewound' };
   return { oldData: isKept ? 'kept' : 'removed-after', why: '' };

@@ -46,7 +46,9 @@ export interface Replacement extends FillOptions {
   readonly dataDirectory: string;
   /** May the old data be removed before the copy is complete? Default: yes. */
   readonly mayEmpty?: boolean;
-  /** The old data are damaged, or of an earlier major version, so they may go to make room. */
+  /** The old data may hold commits that the source lacks, as a former master's do. They never go to make room. */
+  readonly hasOwnWal?: boolean;
+  /** The old data are damaged, given up, or of an earlier major version, so they may go to make room. */
   readonly isOutdated?: boolean;
   /** No copy follows, so even an empty lost+found stays. */
   readonly isDryRun?: boolean;
@@ -92,6 +94,10 @@ export async function planReplacement(request: Replacement): Promise<Replacement
   const isAllInside = places.size === 0 && !hasOutsideParts(dataDirectory);
   const whyEmptied = await whyNotKept(request, source, outside);
   if (isAllInside && whyEmptied === null) return { ...plan, where: 'inside' };
+  if (whyEmptied !== null && request.hasOwnWal === true)
+    throw new Error(
+      `the old data may hold commits that the master lacks, and the copy does not fit beside them: ${whyEmptied}; add space, or save what you need, stop the worker and run pgkeeper rejoin --copy --remove-old`,
+    );
   if (request.mayEmpty === false) {
     const risk =
       whyEmptied === null
@@ -163,7 +169,7 @@ export function canReplace(dataDirectory: string): boolean {
   }
 }
 
-function hasOutsideParts(dataDirectory: string): boolean {
+export function hasOutsideParts(dataDirectory: string): boolean {
   return externalWalPath(dataDirectory) !== null || listTablespaces(dataDirectory).length > 0;
 }
 

@@ -303,7 +303,7 @@ async function bringBack(
       source,
       copyBecause: sameNumberTwice ? copyReasons['copy-other-history'] : copyAsked,
       mayEmpty: true,
-      damaged,
+      damaged: options.removeOld === true ? 'remove' : damaged,
       follow: followConninfo(
         self,
         present,
@@ -322,9 +322,7 @@ async function bringBack(
     const exitCode = error instanceof CommandFailure ? error.exitCode : exitCodes.failed;
     throw new CommandFailure(exitCode, `not brought back: ${messageOf(error)}`, [
       ...(error instanceof CommandFailure ? error.hints : []),
-      ...(damaged === 'keep' && error instanceof NoSpaceBeside
-        ? [discardHint(settings.dataDirectory ?? '')]
-        : []),
+      ...(error instanceof NoSpaceBeside ? [discardHint(settings.dataDirectory ?? '')] : []),
       'The server can only start as a standby. Fix the cause and run the same command again, or start its worker.',
     ]);
   }
