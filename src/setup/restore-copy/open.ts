@@ -10,6 +10,7 @@ import { formatSettings } from '../../process/format-settings.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
+import type { DisconnectedServer } from '../restore/foreign-servers.js';
 import { firstSuperuser } from '../restore/restored-server.js';
 import { Warnings } from '../restore/warnings.js';
 import { keepMovedFiles } from './backup-files.js';
@@ -29,6 +30,7 @@ export interface OpenCopy extends Pick<ArchiveSource, 'master' | 'timeline'> {
   readonly databases: readonly string[];
   /** The others, each with its error. */
   readonly unreadable: readonly string[];
+  readonly disconnectedServers: readonly DisconnectedServer[];
   readonly lastCommit: string | null;
   /** Null if the target is no time. */
   readonly targetTime: string | null;
@@ -119,7 +121,7 @@ async function fill(
   const user = request.username ?? (await firstSuperuser(place, settings));
   // The node's values, because the printed lines load the copy's text into it.
   await startCopy(place, settings, formatSettings(request.settings), join(copy.folder, 'server.log'));
-  const { databases, unreadable } = await prepareForReading(copy.sockets, user);
+  const { databases, unreadable, disconnectedServers } = await prepareForReading(copy.sockets, user);
   for (const text of unreadable) warnings.add(text);
   signal.throwIfAborted();
   const conninfo = copyConninfo(copy.sockets, user, databases[0] ?? 'template1');
@@ -132,6 +134,7 @@ async function fill(
     user,
     databases,
     unreadable,
+    disconnectedServers,
     backup: source.chooser.label,
     warnings: warnings.all,
   };

@@ -38,6 +38,13 @@ export function reportCopy(
   const partitions = hasChildren
     ? ''
     : '\n  A partitioned table comes back empty, unless you add a -t for each partition.';
+  const servers = facts.disconnectedServers.map(
+    ({ database, reconnect }) => `\n    in ${database}: ${reconnect};`,
+  );
+  const reconnecting =
+    servers.length === 0
+      ? ''
+      : `\n  Foreign servers are disconnected. To connect them again:${servers.join('')}`;
   print(`A read-only copy of ${copy.targetTime} is open. ${commit}.
 Its databases: ${facts.databases.join(', ')}
 
@@ -48,7 +55,7 @@ To copy a dropped table back to the master:
   That leaves out the views on it, other tables' foreign keys to it, and its place in publications.${partitions}
 To copy a dropped database back:
     ${copyDatabaseBack}
-  That leaves out roles, tablespaces and replication slots. Subscriptions come back disabled.
+  That leaves out roles, tablespaces and replication slots. Subscriptions come back disabled.${reconnecting}
 To remove the copy:
     ${asOwner[0] === 'sudo' ? 'sudo ' : ''}${closeCommand(resolve(options.dataDirectory))}`);
 }

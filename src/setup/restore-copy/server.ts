@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import pg from 'pg';
-import { withSession } from '../../cluster/connection/session.js';
+import { type Session, withSession } from '../../cluster/connection/session.js';
 import { formatConninfo } from '../../core/formats/conninfo.js';
 import { pollUntil } from '../../poll-until.js';
 import { hasFinishedStartup } from '../../process/pid-file.js';
@@ -11,6 +11,7 @@ import { configurePrivateServer, extractFatalError } from '../../process/private
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { messageOf } from '../../text/error-text.js';
 import type { SettingValues } from '../host/options.js';
+import { type DisconnectedServer, disconnectForeignServers } from '../restore/foreign-servers.js';
 import { type PrivateServerPaths, restoredServer } from '../restore/restored-server.js';
 
 /** It only names the socket. */
@@ -72,36 +73,51 @@ interface Contents {
 const contentsSql = `select array(select datname::text from pg_database where datallowconn and not datistemplate and datconnlimit <> -2 order by oid) as databases,
   (select coalesce(json_agg(p), '[]') from pg_prepared_xacts p) as prepared`;
 
+function withCopy<T>(
+  sockets: string,
+  user: string,
+  dbname: string,
+  work: (session: Session) => Promise<T>,
+): Promise<T> {
+  return withSession(
+    `${copyConninfo(sockets, user, dbname)} hostaddr='' sslmode=disable target_session_attrs=any`,
+    work,
+  );
+}
+
 export function queryCopy(
   sockets: string,
   user: string,
   dbname: string,
   sql: string,
 ): Promise<readonly unknown[]> {
-  return withSession(
-    `${copyConninfo(sockets, user, dbname)} hostaddr='' sslmode=disable target_session_attrs=any`,
-    async ({ client }) => (await client.query(sql)).rows,
-  );
+  return withCopy(sockets, user, dbname, async ({ client }) => (await client.query(sql)).rows);
 }
 
-/**
- * Rolls back the prepared transactions, whose locks would block pg_dump for ever. Returns the databases that open, and
- * the error of each other. One that a DROP DATABASE has left invalid is in neither list.
- */
-export async function prepareForReading(
-  sockets: string,
-  user: string,
-): Promise<{ readonly databases: readonly string[]; readonly unreadable: readonly string[] }> {
+interface Readable {
+  /** Those that open. One that a DROP DATABASE has left invalid is in neither list. */
+  readonly databases: readonly string[];
+  /** The error of each other. */
+  readonly unreadable: readonly string[];
+  readonly disconnectedServers: readonly DisconnectedServer[];
+}
+
+/** Rolls back the prepared transactions, whose locks would block pg_dump for ever, and disconnects the foreign servers. */
+export async function prepareForReading(sockets: string, user: string): Promise<Readable> {
   const run = (dbname: string, sql: string): Promise<readonly unknown[]> =>
     queryCopy(sockets, user, dbname, sql);
   const [contents] = await run('postgres', contentsSql).catch(() => run('template1', contentsSql));
   const { databases: all, prepared } = contents as Contents;
   for (const { gid, database } of prepared) await run(database, `rollback prepared ${pg.escapeLiteral(gid)}`);
   const [databases, unreadable]: [string[], string[]] = [[], []];
+  const disconnectedServers: DisconnectedServer[] = [];
   for (const name of all)
-    await run(name, 'select count(*) from pg_catalog.pg_class').then(
+    await withCopy(sockets, user, name, async ({ client }) => {
+      await client.query('select count(*) from pg_catalog.pg_class; set default_transaction_read_only = off');
+      disconnectedServers.push(...(await disconnectForeignServers(client)));
+    }).then(
       () => databases.push(name),
       (error: unknown) => unreadable.push(`the database ${name} does not open: ${messageOf(error)}`),
     );
-  return { databases, unreadable };
+  return { databases, unreadable, disconnectedServers };
 }

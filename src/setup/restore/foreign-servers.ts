@@ -1,6 +1,6 @@
-/** The foreign servers of a restored backup. They lead where they did, so a write to the copy can change production. */
-import pg from 'pg';
-import { type Addresses, psqlCommand } from './isolation.js';
+/** Disconnects the foreign servers of a copy, through which a write to the copy would change production. */
+import type pg from 'pg';
+import { type Addresses, psqlCommand, type TurnedOff } from './isolation.js';
 
 export interface ForeignServer {
   readonly database: string;
@@ -14,30 +14,87 @@ export interface ForeignServer {
   readonly cutOff: string;
 }
 
-/** file_fdw reads files of this host. */
-const serversSql = `select current_database() as database, quote_ident(s.srvname) as server, quote_ident(w.fdwname) as wrapper,
-    coalesce(v.proname in ('postgres_fdw_validator', 'dblink_fdw_validator'), false) as "usesLibpq",
+export interface DisconnectedServer extends Pick<ForeignServer, 'database' | 'server'> {
+  /** The statement after which it leads where it did. */
+  readonly reconnect: string;
+}
+
+const nowhere = '/cut-off-after-restore';
+
+/** The servers that lead somewhere. file_fdw reads files of this host. */
+const serversSql = `select s.oid as "serverId", w.oid as "wrapperId", current_database() as database,
+    quote_ident(s.srvname) as server, quote_ident(w.fdwname) as wrapper, "usesLibpq", w.fdwhandler::regproc::text as handler,
     (select coalesce(json_object_agg(option_name, option_value), '{}') from pg_options_to_table(s.srvoptions)
       where option_name in ('host', 'hostaddr', 'port', 'dbname', 'service')) as address,
     array(select t.ftrelid::regclass::text from pg_foreign_table t where t.ftserver = s.oid order by 1) as tables
-  from pg_foreign_server s join pg_foreign_data_wrapper w on w.oid = s.srvfdw left join pg_proc v on v.oid = w.fdwvalidator
-  where v.proname is distinct from 'file_fdw_validator' order by s.srvname`;
+  from pg_foreign_server s join pg_foreign_data_wrapper w on w.oid = s.srvfdw left join pg_proc v on v.oid = w.fdwvalidator,
+    coalesce(v.proname in ('postgres_fdw_validator', 'dblink_fdw_validator', 'postgresql_fdw_validator'), false) as "usesLibpq"
+  where v.proname is distinct from 'file_fdw_validator' and ("usesLibpq" or w.fdwhandler <> 0)
+    and array_position(s.srvoptions, 'host=${nowhere}') is null
+  order by s.srvname`;
 
-type Row = Omit<ForeignServer, 'cutOff'> & { readonly usesLibpq: boolean };
+interface Row extends Omit<ForeignServer, 'cutOff'> {
+  readonly serverId: number;
+  readonly wrapperId: number;
+  readonly usesLibpq: boolean;
+  readonly handler: string;
+}
+
+/** These could lead past the host. */
+const otherWays = (address: Row['address']): readonly string[] =>
+  ['hostaddr', 'service'].filter((name) => name in address);
 
 export async function readForeignServers(client: pg.Client): Promise<readonly ForeignServer[]> {
   const { rows } = await client.query<Row>(serversSql);
-  return rows.map(({ usesLibpq, ...found }) => {
-    const { server, wrapper, address } = found;
+  return rows.map(({ database, server, wrapper, address, tables, usesLibpq }) => {
     const changes = [
-      `${'host' in address ? 'SET' : 'ADD'} host ${pg.escapeLiteral('/cut-off-after-restore')}`,
-      ...['hostaddr', 'service'].filter((name) => name in address).map((name) => `DROP ${name}`),
+      `${'host' in address ? 'SET' : 'ADD'} host '${nowhere}'`,
+      ...otherWays(address).map((name) => `DROP ${name}`),
     ];
     const cutOff = usesLibpq
       ? `ALTER SERVER ${server} OPTIONS (${changes.join(', ')})`
       : `ALTER FOREIGN DATA WRAPPER ${wrapper} NO HANDLER`;
-    return { ...found, cutOff };
+    return { database, server, wrapper, address, tables, cutOff };
   });
+}
+
+const cutServerSql = `update pg_foreign_server
+  set srvoptions = array(select o from unnest(srvoptions) o where o !~ '^(host|hostaddr|service)=') || 'host=${nowhere}'::text
+  where oid = $1`;
+
+/**
+ * Works on the client's database. The catalog is changed directly, because ALTER would run event triggers, and load
+ * the wrapper's library, which this host may lack.
+ */
+export async function disconnectForeignServers(client: pg.Client): Promise<readonly DisconnectedServer[]> {
+  const { rows } = await client.query<Row>(serversSql);
+  for (const { usesLibpq, serverId, wrapperId } of rows)
+    await (usesLibpq
+      ? client.query(cutServerSql, [serverId])
+      : client.query('update pg_foreign_data_wrapper set fdwhandler = 0 where oid = $1', [wrapperId]));
+  return rows.map(({ database, server, wrapper, address, usesLibpq, handler }) => {
+    const option = (name: string): string => `${name} ${client.escapeLiteral(address[name] ?? '')}`;
+    const changes = [
+      'host' in address ? `SET ${option('host')}` : 'DROP host',
+      ...otherWays(address).map((name) => `ADD ${option(name)}`),
+    ];
+    const reconnect = usesLibpq
+      ? `ALTER SERVER ${server} OPTIONS (${changes.join(', ')})`
+      : `ALTER FOREIGN DATA WRAPPER ${wrapper} HANDLER ${handler}`;
+    return { database, server, reconnect };
+  });
+}
+
+export function turnedOffServers(
+  servers: readonly DisconnectedServer[],
+  addresses: Addresses,
+): readonly TurnedOff[] {
+  return servers.map(({ database, server, reconnect }) => ({
+    what: `the foreign server ${server} in the database ${database}`,
+    settings: [],
+    command: psqlCommand(database, reconnect, addresses),
+    advice: 'A write to its foreign tables then changes the same data as a write in the old cluster.',
+  }));
 }
 
 export interface ShownServer extends Omit<ForeignServer, 'cutOff'> {
@@ -53,20 +110,4 @@ export function shownServers(
     ...rest,
     command: psqlCommand(rest.database, cutOff, addresses),
   }));
-}
-
-const maxListed = 10;
-
-export function foreignServerLines(servers: readonly ShownServer[]): readonly string[] {
-  if (servers.length === 0) return [];
-  return [
-    '\nwarning: these foreign servers still lead where they did, so a write here can change production. Each command cuts one off:',
-    ...servers.flatMap(({ database, server, wrapper, address, tables, command }) => {
-      const place = [wrapper, ...Object.entries(address).map((one) => one.join('='))].join(' ');
-      const more =
-        tables.length > maxListed ? ` and ${tables.length - maxListed} more, which \\det in psql lists` : '';
-      const list = tables.length === 0 ? 'no foreign tables' : tables.slice(0, maxListed).join(', ') + more;
-      return [`- the server ${server} (${place}) in the database ${database}: ${list}`, `    ${command}`];
-    }),
-  ];
 }

@@ -33,7 +33,7 @@ import {
 import { planServices } from '../units/services.js';
 import { configureNode, conninfoOf } from './configuration.js';
 import { Continuation } from './continuation.js';
-import { foreignServerLines, type ShownServer, shownServers } from './foreign-servers.js';
+import { type ShownServer, shownServers, turnedOffServers } from './foreign-servers.js';
 import { type TurnedOff, turnedOff, turnedOffLines } from './isolation.js';
 import { newAsideOf } from './leftovers.js';
 import { type BackupOptions, type PreparedRestore, prepareRestore } from './preparation.js';
@@ -246,12 +246,13 @@ async function configure(
   const setupDirectory = options.forwarded === true ? null : dataDirectory;
   const config =
     setupDirectory === null ? null : readableHostConfig(ready.configFile, ready.request.login.owner);
-  node.off = turnedOff(returning.off, restored.subscriptions, addresses, setupDirectory, config).map(
-    (one) => ({
-      ...one,
-      command: one.command === null ? null : maskConninfo(one.command),
-    }),
-  );
+  node.off = [
+    ...turnedOff(returning.off, restored.subscriptions, addresses, setupDirectory, config),
+    ...turnedOffServers(restored.disconnectedServers ?? [], addresses),
+  ].map((one) => ({
+    ...one,
+    command: one.command === null ? null : maskConninfo(one.command),
+  }));
   node.foreignServers = shownServers(restored.foreignServers ?? [], addresses);
   const hosts = [ready.place.host, ...ready.place.addresses];
   const replaced = (restored.oldReplicas ?? []).filter(
@@ -271,14 +272,7 @@ async function configure(
   ];
 }
 
-export function reportRestore({
-  restored,
-  notes,
-  on,
-  off,
-  warnings,
-  foreignServers,
-}: Readonly<RestoredNode>): void {
+export function reportRestore({ restored, notes, on, off, warnings }: Readonly<RestoredNode>): void {
   const last = restored?.lastCommit ?? null;
   const commit =
     last === null ? 'No commit was replayed after the backup' : `The last replayed commit is of ${last}`;
@@ -291,5 +285,4 @@ export function reportRestore({
       '\nThese are off, so that nothing reaches the old cluster. Once the worker runs, each command turns one on:',
     );
   for (const line of off.flatMap(turnedOffLines)) printStderr(line);
-  for (const line of foreignServerLines(foreignServers)) printStderr(line);
 }

@@ -293,11 +293,11 @@ function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: stri
 async function detach(
   place: PrivateServerPaths,
   settings: SettingValues,
-  { login, password }: RestoreRequest,
+  { login, password, continues }: RestoreRequest,
 ): Promise<RestoredRegistry> {
   const user = login.username ?? (await firstSuperuser(place, settings));
   return withPrivateServer(restoredServer(place, settings), async (server) => {
     await server.untilUp(place.signal);
-    return resetRegistry((dbname) => server.conninfo(user, dbname), login, password);
+    return resetRegistry((dbname) => server.conninfo(user, dbname), login, password, continues !== true);
   });
 }

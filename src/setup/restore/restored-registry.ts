@@ -16,7 +16,12 @@ import type { Login } from '../host/superuser.js';
 import { readMasterFacts } from '../init/facts.js';
 import { createRegistry } from '../init/init.js';
 import type { OldNode } from '../init/join-commands.js';
-import { type ForeignServer, readForeignServers } from './foreign-servers.js';
+import {
+  type DisconnectedServer,
+  disconnectForeignServers,
+  type ForeignServer,
+  readForeignServers,
+} from './foreign-servers.js';
 import { isOfOldNode, reachesOutside, type Subscription } from './isolation.js';
 import { readLostChoices } from './lost-choices.js';
 
@@ -27,7 +32,9 @@ export interface RestoredRegistry {
   readonly stored: readonly SetLine[];
   readonly rules: SharedRules | null;
   readonly subscriptions: readonly Subscription[];
-  /** A record of release 0.4.0 lacks this and `oldReplicas`. */
+  /** A record of release 0.9.0 lacks this. */
+  readonly disconnectedServers?: readonly DisconnectedServer[];
+  /** Those that stay connected. A record of release 0.4.0 lacks this and `oldReplicas`. */
   readonly foreignServers?: readonly ForeignServer[];
   readonly oldReplicas?: readonly OldReplica[];
   /** A record of release 0.8.0 lacks this and `oldAddresses`. */
@@ -46,23 +53,27 @@ export interface OldReplica {
 
 type ConninfoOf = (dbname: string) => string;
 
+/** `isCopy`: the old cluster may go on, so the foreign servers are its own. */
 export async function resetRegistry(
   conninfoOf: ConninfoOf,
   login: Login,
   password: string,
+  isCopy: boolean,
 ): Promise<RestoredRegistry> {
   const { databases, subscriptions, prepared } = await withSession(
     conninfoOf('template1'),
     readAndDetach,
   ).catch(() => withSession(conninfoOf(login.dbname), readAndDetach));
   const found: string[] = [];
+  const disconnectedServers: DisconnectedServer[] = [];
   const foreignServers: ForeignServer[] = [];
   const oldReplicas: OldReplica[] = [];
   const oldNodes: (OldNode & KnownNode)[] = [];
   const lost: string[] = [];
   for (const name of databases)
     await withSession(conninfoOf(name), async ({ client }) => {
-      foreignServers.push(...(await readForeignServers(client)));
+      if (isCopy) disconnectedServers.push(...(await disconnectForeignServers(client)));
+      else foreignServers.push(...(await readForeignServers(client)));
       const replicas = await removeMembers(client, lost, oldNodes);
       if (replicas !== null) found.push(name);
       oldReplicas.push(...(replicas ?? []));
@@ -102,6 +113,7 @@ export async function resetRegistry(
       stored,
       rules,
       subscriptions,
+      disconnectedServers,
       foreignServers,
       oldReplicas,
       oldNodes: oldNodes.map(({ name, zone }) => ({ name, zone })),

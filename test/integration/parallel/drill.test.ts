@@ -40,6 +40,10 @@ describe('a declared drill', { concurrency: false }, () => {
 
   step('a drill is refused while it would write into the archive', async () => {
     await sites.writer.stop();
+    await server('n1').query(`create extension postgres_fdw;
+      create server production foreign data wrapper postgres_fdw options (host '127.0.0.1', port '${server('n1').port}');
+      create user mapping for current_user server production;
+      create table orders (g int); create foreign table far (g int) server production options (table_name 'orders')`);
     for (const name of ['r1', 'r2', 'r3']) {
       const replica = await sites.cluster.addServer(name);
       await replica.server.copyOf(server('n1'), keeperRole);
@@ -70,7 +74,16 @@ describe('a declared drill', { concurrency: false }, () => {
   });
 
   step('the drill becomes a cluster with the replicas that stream from it', async () => {
-    const { out } = await on('r1', ['take-over', '--drill', '--yes', '--json'], 0, /pgkeeper del-replica r2/);
+    const { out, err } = await on(
+      'r1',
+      ['take-over', '--drill', '--yes', '--json'],
+      0,
+      /pgkeeper del-replica r2/,
+    );
+    assert.match(err, /foreign tables in postgres may still reach production.*again as a superuser/);
+    const again = await pgkeeper(['take-over', '--drill', '--yes', '-d', server('r1').conninfo()]);
+    assert.match(again.err, /The foreign server production is disconnected/);
+    await assert.rejects(server('r1').query('insert into far values (1)'), /could not connect/);
     const { drill, followers } = JSON.parse(out);
     assert.deepEqual({ drill, followers }, { drill: true, followers: ['r2'] });
     await on('r1', ['take-over', '--drill', '--yes'], 0, /the master already/);

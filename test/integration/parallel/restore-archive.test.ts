@@ -215,63 +215,68 @@ describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRes
     },
   );
 
-  cluster.step('a restore names its foreign tables, and a second one follows its timeline', async () => {
-    const first = await succeeds(
-      init(r1, `echo 'WARN: nearly full' >&2; ${restore}`, '--target-time', beforeDelete),
-    );
-    const { foreignServers, warnings } = JSON.parse(first.out);
-    assert.deepEqual(warnings, ['the command of --from-backup: WARN: nearly full']);
-    assert.match(
-      first.err,
-      /the server "Production's" \(postgres_fdw .*\) in the database postgres: public.far/,
-    );
-    assert.deepEqual(foreignServers[0].tables, ['public.far']);
-    assert.equal(await firstValue(r1, 'select count(*) from far'), '0');
-    await follow(foreignServers[0].command);
-    await assert.rejects(r1.query('insert into far values (1)'), /could not connect/);
-
-    await n1.switchOff();
-    r1.startWorker();
-    const leads = "select from pg_stat_activity where application_name like 'pgk master:%'";
-    await until('the worker runs', async () => (await r1.query(leads)).length > 0, 60_000);
-    await follow(archivingCommand(first), { NEW_ARCHIVE: push });
-    await r1.query('insert into t select generate_series(1, 200)');
-    const last = await switchWal(r1);
-    await until('all is archived', () => [last, '00000002.history'].every(inRepository), 60_000);
-    await r1.switchOff();
-    assert.doesNotMatch(r1.workerLog, /may lack/);
-    const second = await succeeds(init(r2, restore, '--set', 'wal_keep_size=256MB'));
-    const { timeline, warnings: ofSecond } = JSON.parse(second.out);
-    assert.deepEqual([timeline, ofSecond.length], [3, 1]);
-    assert.match(ofSecond[0], /also has WAL of timeline 1 .* --target-timeline 1$/);
-    assert.equal(await firstValue(r2, 'select count(*) from t'), '205');
-
-    // The new master has marked all that it received as archived, so the former one must do the work.
-    const { conninfo, passfile } = JSON.parse(second.out);
-    r2.startWorker();
-    await succeeds(r3.setUp('join', ...(await place()), '--from', conninfo, '--password-file', passfile));
-    r3.startWorker();
-    const untilPossible = (...args: readonly string[]) =>
-      until(
-        `${args.join(' ')} is possible`,
-        () => succeeds(r2.run([...args, '--dry-run', '-d', conninfo])),
-        60_000,
-        1000,
+  cluster.step(
+    'a restore disconnects its foreign tables, and a second one follows its timeline',
+    async () => {
+      const first = await succeeds(
+        init(r1, `echo 'WARN: nearly full' >&2; ${restore}`, '--target-time', beforeDelete),
       );
-    await untilPossible('switchover', 'r3');
-    await succeeds(r2.run(['switchover', 'r3', '-d', conninfo]));
-    const own = freshFolder(folder, 'own');
-    const written = readdirSync(join(r2.data, 'pg_wal')).filter((name) =>
-      /^00000003[0-9A-F]{16}$/.test(name),
-    );
-    await untilPossible('switchover', 'r2');
-    await untilPossible('restart');
-    await follow(archivingCommand(second), { NEW_ARCHIVE: `test ! -f ${own}/%f && cp %p ${own}/%f` });
-    const wanted = ['00000003.history', '00000004.history', written.sort()[0] ?? ''];
-    await until(`${wanted} are archived`, () => wanted.every((name) => existsSync(join(own, name))), 60_000);
-    await Promise.all([r2, r3].map((host) => host.switchOff()));
-    assert.doesNotMatch(r2.workerLog + r3.workerLog, /may lack/);
-  });
+      const { foreignServers, turnedOff, warnings } = JSON.parse(first.out);
+      assert.deepEqual(warnings, ['the command of --from-backup: WARN: nearly full']);
+      assert.deepEqual(foreignServers, []);
+      await assert.rejects(r1.query('insert into far values (1)'), /could not connect/);
+      const what = `the foreign server "Production's" in the database postgres`;
+      assert.ok(first.err.includes(what), first.err);
+      await follow(turnedOff.find((one: { what: string }) => one.what === what).command);
+      assert.equal(await firstValue(r1, 'select count(*) from far'), '0');
+
+      await n1.switchOff();
+      r1.startWorker();
+      const leads = "select from pg_stat_activity where application_name like 'pgk master:%'";
+      await until('the worker runs', async () => (await r1.query(leads)).length > 0, 60_000);
+      await follow(archivingCommand(first), { NEW_ARCHIVE: push });
+      await r1.query('insert into t select generate_series(1, 200)');
+      const last = await switchWal(r1);
+      await until('all is archived', () => [last, '00000002.history'].every(inRepository), 60_000);
+      await r1.switchOff();
+      assert.doesNotMatch(r1.workerLog, /may lack/);
+      const second = await succeeds(init(r2, restore, '--set', 'wal_keep_size=256MB'));
+      const { timeline, warnings: ofSecond } = JSON.parse(second.out);
+      assert.deepEqual([timeline, ofSecond.length], [3, 1]);
+      assert.match(ofSecond[0], /also has WAL of timeline 1 .* --target-timeline 1$/);
+      assert.equal(await firstValue(r2, 'select count(*) from t'), '205');
+
+      // The new master has marked all that it received as archived, so the former one must do the work.
+      const { conninfo, passfile } = JSON.parse(second.out);
+      r2.startWorker();
+      await succeeds(r3.setUp('join', ...(await place()), '--from', conninfo, '--password-file', passfile));
+      r3.startWorker();
+      const untilPossible = (...args: readonly string[]) =>
+        until(
+          `${args.join(' ')} is possible`,
+          () => succeeds(r2.run([...args, '--dry-run', '-d', conninfo])),
+          60_000,
+          1000,
+        );
+      await untilPossible('switchover', 'r3');
+      await succeeds(r2.run(['switchover', 'r3', '-d', conninfo]));
+      const own = freshFolder(folder, 'own');
+      const written = readdirSync(join(r2.data, 'pg_wal')).filter((name) =>
+        /^00000003[0-9A-F]{16}$/.test(name),
+      );
+      await untilPossible('switchover', 'r2');
+      await untilPossible('restart');
+      await follow(archivingCommand(second), { NEW_ARCHIVE: `test ! -f ${own}/%f && cp %p ${own}/%f` });
+      const wanted = ['00000003.history', '00000004.history', written.sort()[0] ?? ''];
+      await until(
+        `${wanted} are archived`,
+        () => wanted.every((name) => existsSync(join(own, name))),
+        60_000,
+      );
+      await Promise.all([r2, r3].map((host) => host.switchOff()));
+      assert.doesNotMatch(r2.workerLog + r3.workerLog, /may lack/);
+    },
+  );
 
   cluster.step(
     'a restore does not stay on an abandoned timeline if files of the new one are missing',

@@ -1,11 +1,14 @@
 /** What a take-over that is declared as a drill checks and says. The first site may run meanwhile. */
 
-import type { Session } from '../../../cluster/connection/session.js';
+import { type Session, withSession } from '../../../cluster/connection/session.js';
+import { withKeywords } from '../../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
 import { checkSchemaVersion, installedSchema } from '../../../postgres/registry/schema-version.js';
+import { disconnectForeignServers } from '../../../setup/restore/foreign-servers.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { programVersion } from '../../../terminal/version.js';
+import { messageOf } from '../../../text/error-text.js';
 import type { Inspection } from './inspect.js';
 import type { Prediction } from './prediction.js';
 
@@ -50,6 +53,27 @@ export async function refuseOutwardSettings(
   ]);
 }
 
+/** Returns the lines to print. The drill has begun, so a failure is only a warning. */
+export async function disconnectDrill({ client, conninfo }: Session): Promise<readonly string[]> {
+  const { rows } = await client.query<{ dbname: string }>(
+    'select datname as dbname from pg_database where datallowconn and datconnlimit <> -2 order by oid',
+  );
+  const lines: string[] = [];
+  for (const { dbname } of rows)
+    await withSession(withKeywords(conninfo, { dbname }), async (session) => {
+      await session.client.query('set synchronous_commit = local');
+      for (const { server, reconnect } of await disconnectForeignServers(session.client))
+        lines.push(
+          `The foreign server ${server} is disconnected. To undo that, run in ${dbname}: ${reconnect};`,
+        );
+    }).catch((error: unknown) =>
+      lines.push(
+        `warning: foreign tables in ${dbname} may still reach production (${messageOf(error)}); run this command again as a superuser`,
+      ),
+    );
+  return lines;
+}
+
 export async function drillEndLines(
   { client }: Session,
   { replica, followers = [] }: Prediction,
@@ -77,6 +101,6 @@ export function drillLinesOf({ replica, promoted, received, followers = [] }: Pr
       ? [`These replicas stream from it, and join the drill: ${followers.join(', ')}.`]
       : []),
     'The servers of the drill stop protecting the first site, and need a fresh copy afterwards.',
-    'Their workers run no hooks, and leave PgBouncer alone. Foreign tables still lead where they did.',
+    'Their workers run no hooks, and leave PgBouncer alone. Foreign servers get disconnected.',
   ];
 }

@@ -18,7 +18,7 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../term
 import { printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
 import { howTo } from '../../../text/platform-advice.js';
-import { drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
+import { disconnectDrill, drillEndLines, drillLinesOf, refuseOutwardSettings } from './drill.js';
 import { type Inspection, inspectCluster } from './inspect.js';
 import { formatLines, masterAlready, type Prediction, predictTakeOver } from './prediction.js';
 
@@ -43,7 +43,10 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
   refuseOtherKind(inspection, master, options.drill === true);
   if (master !== null) {
     if (options.json === true) printJson({ master, epoch: inspection.registry.epoch, changed: false });
-    printStderr(`${master} is the master already; nothing was done`);
+    const isRepeated = options.drill === true && options.dryRun !== true;
+    const lines = isRepeated ? await withSession(conninfo, disconnectDrill) : [];
+    printStderr(`${master} is the master already${lines.length === 0 ? '; nothing was done' : ''}`);
+    for (const line of lines) printStderr(line);
     return exitCodes.done;
   }
   const prediction = predictTakeOver(inspection, drill);
@@ -65,6 +68,7 @@ export async function runTakeOver(options: TakeOverOptions): Promise<ExitCode> {
     const epoch = await rewriteRegistry(session, drill ? { inspection: latest, outlook: now } : null);
     if (options.json === true) printJson({ ...now, master: now.replica, epoch, changed: true });
     printStderr(`${now.replica} is the master and the only node, in epoch ${epoch}`);
+    if (drill) for (const line of await disconnectDrill(session)) printStderr(line);
     await awaitWorker(session, now.replica, endsAt);
     printStderr(
       'The other replicas follow by themselves. To restore automatic failover, run for two of them: pgkeeper make-node NAME',
