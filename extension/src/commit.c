@@ -32,8 +32,6 @@
 
 #define MAX_STANDBY_POLL_MS 20
 #define MAX_POLL_MS 100
-/* After a longer wait, a subscription's publisher may have ended the connection. */
-#define MAX_QUICK_WAIT_MS 1000
 
 /* The position in the WAL that the standbys must confirm. */
 typedef enum Position
@@ -185,17 +183,23 @@ require_wait_for_standbys(void)
 		GateDeferCancel(xact.finishes_prepared);
 }
 
-/* Only WAL senders advance these positions.  Only a commit waits for replay. */
-static bool
-standbys_have(XLogRecPtr lsn, bool is_commit)
+/* Only a commit waits for replay. */
+static int
+wait_mode(bool is_commit)
 {
-	int			mode = SYNC_REP_WAIT_FLUSH;
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_WRITE)
+		return SYNC_REP_WAIT_WRITE;
+	if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_APPLY && is_commit)
+		return SYNC_REP_WAIT_APPLY;
+	return SYNC_REP_WAIT_FLUSH;
+}
+
+/* Only WAL senders advance these positions. */
+static bool
+standbys_have(XLogRecPtr lsn, int mode)
+{
 	XLogRecPtr	confirmed;
 
-	if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_WRITE)
-		mode = SYNC_REP_WAIT_WRITE;
-	else if (synchronous_commit == SYNCHRONOUS_COMMIT_REMOTE_APPLY && is_commit)
-		mode = SYNC_REP_WAIT_APPLY;
 #ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
 	confirmed = ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode];
 #else
@@ -219,7 +223,7 @@ wait_for_standbys(XLogRecPtr lsn, Position position)
 	bool		is_commit = position == COMMIT_END;
 
 	for (int pause_ms = 0;
-		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !standbys_have(lsn, is_commit);
+		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !standbys_have(lsn, wait_mode(is_commit));
 		 pause_ms = Min(MAX_STANDBY_POLL_MS, pause_ms + 1))
 	{
 		if (pause_ms > 0)
@@ -277,7 +281,7 @@ wait_to_answer(XLogRecPtr lsn, bool *is_late)
 static void
 confirm(XLogRecPtr lsn, Position position)
 {
-	bool		is_late = xact.raised_at != 0 && GateNow() - xact.raised_at > MAX_QUICK_WAIT_MS;
+	bool		is_late = xact.raised_at != 0 && GateNow() - xact.raised_at > GATE_QUICK_WAIT_MS;
 
 	wait_for_standbys(lsn, position);
 
@@ -295,6 +299,20 @@ confirm(XLogRecPtr lsn, Position position)
 		end_without_answer();
 	if (is_late || ProcDiePending)
 		GateRestartSubscriptionOnError();
+}
+
+/*
+ * The second check without a wait, for flushed WAL, and as if synchronous_commit
+ * were on.
+ */
+bool
+GateMayAcknowledge(XLogRecPtr lsn)
+{
+	if (!GateIsArmed())
+		return true;
+	if (GateHasStandbyNames() && !standbys_have(lsn, SYNC_REP_WAIT_FLUSH))
+		return false;
+	return GateHasLease() || (PermitConfirmed() >= lsn && PermitIsValid());
 }
 
 XLogRecPtr
@@ -334,8 +352,11 @@ GateBeginCommit(void)
 	/* A statement that commits again has gone on. */
 	if (ActivePortal != NULL)
 		GateCheckDeferredCancel();
-	if (has_written())
-		admit();
+	if (!has_written())
+		return;
+	if (registry_gives_way && gate_applies())
+		RegistryRefuseOtherWrites();
+	admit();
 }
 
 /* Runs once for each commit, after the callbacks of all libraries but the earlier ones. */
@@ -343,7 +364,8 @@ void
 GateBeforeRecord(bool is_prepare, bool has_earlier_libraries)
 {
 	GateBeginCommit();
-	if (is_prepare || GateSubscriptionWillConfirm())
+	GateWatchSubscription();
+	if (is_prepare)
 		admit();
 	xact.has_commit_record = !is_prepare && has_written();
 	xact.may_write_late = !is_prepare && !xact.has_commit_record && has_earlier_libraries && gate_applies();

@@ -209,18 +209,24 @@ GateAssignStandbyNames(const char *names, bool is_unset)
 }
 
 /*
- * Whether a commit of this process must wait for standbys.  If the worker's
- * line is lost, as by ALTER SYSTEM RESET ALL, commits wait until it is back.
+ * Whether synchronous commits wait for standbys.  If the worker's line is lost,
+ * as by ALTER SYSTEM RESET ALL, they wait until it is back.
  */
 bool
-GateNeedsStandbys(void)
+GateHasStandbyNames(void)
 {
 	uint32		names = pg_atomic_read_u32(&gate->standby_names);
 
 	pg_read_barrier();
-	return SyncRepRequested() &&
-		(names == NAMES_LISTED ||
-		 (names == NAMES_UNSET && pg_atomic_read_u32(&gate->keeps_sync) != 0));
+	return names == NAMES_LISTED ||
+		(names == NAMES_UNSET && pg_atomic_read_u32(&gate->keeps_sync) != 0);
+}
+
+/* Whether a commit of this process must wait for standbys. */
+bool
+GateNeedsStandbys(void)
+{
+	return SyncRepRequested() && GateHasStandbyNames();
 }
 
 static bool

@@ -13,6 +13,9 @@
 /* The setting through which the worker gives its orders. */
 #define GATE_ORDER_NAME "pg_keeper.gate_order"
 
+/* After a longer wait, a subscription's publisher may have ended the connection. */
+#define GATE_QUICK_WAIT_MS 1000
+
 /* gate.c */
 extern bool gate_enabled;
 
@@ -24,6 +27,7 @@ extern void GateShmemInit(void);
 extern void GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync);
 extern void GateAssignEnabled(bool is_enabled, void *extra);
 extern void GateAssignStandbyNames(const char *names, bool is_unset);
+extern bool GateHasStandbyNames(void);
 extern bool GateNeedsStandbys(void);
 extern bool GateIsArmed(void);
 extern bool GateHasLease(void);
@@ -42,6 +46,7 @@ extern bool GateWriteMark(int wait_ms, int elevel);
 /* commit.c */
 extern bool GateIsPgkeeperSession(void);
 extern XLogRecPtr GateFlushPosition(void);
+extern bool GateMayAcknowledge(XLogRecPtr lsn);
 extern bool GateAsk(bool needs_lease);
 extern void GateBeforeIrreversible(void);
 extern void GateBeforeMessage(void);
@@ -69,6 +74,12 @@ extern void GateCheckDeferredCancel(void);
 extern bool GateIsIrreversibleStatement(Node *stmt);
 extern void GateBeforeFunction(Oid function);
 
+/* registry.c */
+extern bool registry_gives_way;
+
+extern void RegistryNoteStatement(Node *stmt);
+extern void RegistryRefuseOtherWrites(void);
+
 /* restore_command.c */
 extern void GateGuardRestoreCommand(void);
 
@@ -86,7 +97,7 @@ extern void GateWatchStandbyNames(void);
 extern void GateBeforeRecovery(void);
 
 /* subscription.c */
-extern bool GateSubscriptionWillConfirm(void);
+extern void GateWatchSubscription(void);
 extern void GateRestartSubscriptionOnError(void);
 
 #endif							/* PG_KEEPER_GATE_H */

@@ -121,6 +121,8 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 		GateBeforeFinishPrepared();
 	if (GateIsIrreversibleStatement(pstmt->utilityStmt))
 		GateBeforeIrreversible();
+	if (context != PROCESS_UTILITY_SUBCOMMAND)
+		RegistryNoteStatement(pstmt->utilityStmt);
 
 	(prev_ProcessUtility ? prev_ProcessUtility : standard_ProcessUtility)
 		(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
@@ -201,7 +203,7 @@ check_permit(char **value, void **extra, GucSource source)
 }
 
 static bool
-check_keeps_sync(bool *value, void **extra, GucSource source)
+check_session_flag(bool *value, void **extra, GucSource source)
 {
 	return check_permit(NULL, extra, source);
 }
@@ -258,12 +260,17 @@ _PG_init(void)
 							 "Makes commits wait while synchronous_standby_names is unset, from the next order of the pgkeeper worker on.",
 							 NULL, &gate_keeps_sync, false, PGC_USERSET,
 							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
-							 check_keeps_sync, NULL, NULL);
+							 check_session_flag, NULL, NULL);
 	DefineCustomBoolVariable("pg_keeper.poll_in_pause",
 							 "Marks a poll of a pgkeeper worker that could not take over, as in a pause.",
 							 NULL, &poll_in_pause, false, PGC_USERSET,
 							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
 							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("pg_keeper.gives_way",
+							 "Marks a transaction whose synchronous_commit pgkeeper has lowered.",
+							 NULL, &registry_gives_way, false, PGC_USERSET,
+							 GUC_NO_SHOW_ALL | GUC_NOT_IN_SAMPLE | GUC_DISALLOW_IN_FILE,
+							 check_session_flag, NULL, NULL);
 	define_report("pg_keeper.permit_state",
 				  "Shows whether this master may commit without its lease, as JSON.",
 				  &permit_state, PermitShowState);

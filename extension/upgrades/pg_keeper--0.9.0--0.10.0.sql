@@ -8,3 +8,22 @@ create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.10.0'::text $$;
+
+create or replace function pgkeeper.give_way() returns void
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+begin
+  if current_setting('synchronous_commit') not in ('local', 'off') then
+    perform set_config('pg_keeper.gives_way', 'on', true);
+  end if;
+  if current_setting('synchronous_commit') <> 'local' then
+    perform set_config('synchronous_commit', 'local', true);
+  end if;
+  if current_setting('application_name') not like 'pgk %'
+     -- 0 means no timeout
+     and pgkeeper.setting_ms('idle_in_transaction_session_timeout', 2147483647) > 10000 then
+    perform set_config('idle_in_transaction_session_timeout', '10s', true);
+  end if;
+end
+$$;

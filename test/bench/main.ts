@@ -36,6 +36,7 @@ import { measureSecondFaults } from './second-faults.js';
 import { measureSessions, sessionCases } from './sessions.js';
 import { Site } from './site.js';
 import { measureStatements } from './statements.js';
+import { measureSubscription } from './subscription.js';
 import { measureManyTables, measureUpgrade } from './upgrade.js';
 import { measureWarming } from './warm.js';
 import { measureWatching } from './watching.js';
@@ -61,6 +62,7 @@ const cases = {
   second: { runs: 2, what: 'the master is lost while another node needs a rewind or a copy; needs root' },
   random: { runs: 1, what: 'a random fault or repair every 1 to 6 s for 3 minutes; needs root' },
   gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
+  subscription: { runs: 5, what: "a subscription's small transactions with the commit gate, against none" },
   release: { runs: 8, what: 'a crash and pgbench with the commit gate, against the last release' },
   detection: { runs: 5, what: 'a crash, a frozen host and a stopped postmaster, against the last release' },
   load: { runs: 3, what: 'whether the master stays under queries, logins and ending sessions; needs root' },
@@ -234,6 +236,11 @@ await run(
 await run(['second'], (runs) => measureSecondFaults(site, runs), whyNoHosts);
 const seed = Number(values.seed ?? randomInt(1, 1_000_000));
 await run(['random'], (runs) => measureRandomFaults(site, seed, runs), whyNoHosts);
+await run(
+  ['subscription'],
+  (runs) => measureSubscription(site, runs),
+  () => (gateFolder(installation) === null ? whyNoGate : null),
+);
 await run(
   ['gate'],
   (runs) => measureGate(site, runs),

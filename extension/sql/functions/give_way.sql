@@ -2,15 +2,19 @@
 -- sometimes under a commit hold, so no transaction may block it for long:
 -- - The commit does not wait for standbys, which may be down. It is flushed even with synchronous_commit =
 --   off, because a notified worker assumes that the next flush position it reads includes the change.
+--   If the client expects that wait, the commit gate refuses its other writes (extension/src/registry.c).
 -- - A transaction that is idle for 10 s is terminated, because the worker's role may not terminate a
 --   superuser's session. A worker's own session is exempt, because it holds votes.
--- Both settings last until the end of the transaction.
+-- The settings last until the end of the transaction.
 
 create function pgkeeper.give_way() returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
 as $$
 begin
+  if current_setting('synchronous_commit') not in ('local', 'off') then
+    perform set_config('pg_keeper.gives_way', 'on', true);
+  end if;
   if current_setting('synchronous_commit') <> 'local' then
     perform set_config('synchronous_commit', 'local', true);
   end if;

@@ -74,7 +74,8 @@ before(async () => {
     `pg_keeper.after_command=touch ${hookRan}`,
   );
   await production.run(source, 'hba', '--file', rules);
-  await source.server.query(`create role app login password 'app'; select pgkeeper.set_priority('n1', 7);
+  await source.server.query(`select pgkeeper.set_priority('n1', 7)`);
+  await source.server.query(`create role app login password 'app';
     create table notes as select 'GRANT x TO pgkeeper;' as note; alter table notes owner to app`);
   await source.server.query('create database shop owner app');
   await source.server.query('create table orders as select 1', [], 'postgres', 'shop');

@@ -75,13 +75,19 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
       `create subscription feed connection 'host=${folder}/none' publication p with (connect = false)`,
     );
     await n1.query('alter subscription feed enable');
+    await n1.query(`create extension postgres_fdw;
+      create server production foreign data wrapper postgres_fdw options (hostaddr '127.0.0.1', port '${cluster.portOf(n1)}');
+      create user mapping for current_user server production;
+      create foreign table far (g int) server production options (table_name 't')`);
     await n1.query("alter role current_user password 'old'");
     await backups.on(n1, 'backup');
     // pgBackRest compares whole seconds.
     await delay(1100);
-    await n1.query("insert into t values (2); select pgkeeper.set_priority('n2', 7)");
+    await n1.query('insert into t values (2)');
+    await n1.query("select pgkeeper.set_priority('n2', 7)");
     beforeFailover = await now(n1);
     const copy = await openCopy(n1);
+    assert.throws(() => read(copy, 'table far'), /cut-off-after-restore/);
     await failOver(cluster, n1, n2);
     await n2.query("insert into t values (3); alter role current_user password 'new'");
     await n1.boot();
@@ -99,6 +105,10 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
       await n2.query("commit prepared 'it''s gone'");
       const { out } = await succeeds(restore(n2, 'open', '--target-time', time));
       assert.match(out, /copy of .*\+00 is open\. Its last commit is of .*\+00/);
+      assert.match(
+        out,
+        /in postgres: ALTER SERVER production OPTIONS \(DROP host, ADD hostaddr '127.0.0.1'\);/,
+      );
       const line = /.*pg_dump.*/.exec(out)?.[0] ?? '';
       execSync(line.replace('TABLE', 't').replaceAll('DATABASE', 'postgres'), { cwd: '/', timeout: 60_000 });
       assert.deepEqual(await n2.query(rows), [{ array_agg: [1, 2, 3] }]);

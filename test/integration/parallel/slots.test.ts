@@ -417,10 +417,7 @@ describe('replication slots of three servers', { concurrency: false }, () => {
       alter database "my shop" set synchronous_commit = 'Local'`);
     await shop.end();
     const unlogged = /database "my shop" would be reset by a change of master.*: public\."Cart"(;|$)/m;
-    const inFailover = [
-      /ALTER SUBSCRIPTION "Feed" SET \(synchronous_commit = on\);/,
-      /ALTER DATABASE "my shop" RESET synchronous_commit;/,
-    ];
+    const inFailover = /ALTER DATABASE "my shop" RESET synchronous_commit;/;
     const checked = await run(master, 'check', '--json');
     assert.equal(checked.code, 0, checked.out);
     const findings: readonly { text: string; mend: string }[] = JSON.parse(checked.out).findings;
@@ -429,8 +426,10 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     for (const text of [
       findings.map(({ text, mend }) => `${text}; ${mend}`).join('\n'),
       await warningsOf('explain'),
-    ])
-      for (const loss of [unlogged, ...inFailover]) assert.match(text, loss);
+    ]) {
+      for (const loss of [unlogged, inFailover]) assert.match(text, loss);
+      assert.doesNotMatch(text, /subscription "Feed"/);
+    }
     assert.match(await warningsOf('switchover', '--dry-run'), unlogged);
     const planned = await run(master, 'restart', '--dry-run');
     assert.match(planned.err, unlogged);

@@ -45,8 +45,9 @@ const joinAgain = ({ name, server }: TestNode) => [
 before(async () => {
   await cluster.create();
   [n1, n2, n3] = cluster.nodes as [TestNode, TestNode, TestNode];
+  await n1.server.query('create table t ()');
   await n1.server.query(
-    `create table t (); select pgkeeper.set_zone(name, case name when 'n3' then 'b' else 'a' end) from pgkeeper.node_info`,
+    `select pgkeeper.set_zone(name, case name when 'n3' then 'b' else 'a' end) from pgkeeper.node_info`,
   );
 });
 after(() => cluster.remove());

@@ -101,7 +101,8 @@ describe('the commit gate on a subscriber', { concurrency: false, skip }, () => 
     await order(0);
     const [end] = await publish(`select pg_current_wal_insert_lsn() as lsn`);
     await publish(`commit prepared 'one'`);
-    await untilWorkerWaits('Extension');
+    const applied = `select from pg_stat_replication where replay_lsn > '${end?.['lsn']}'`;
+    await until('the worker has reported the commit', async () => (await publish(applied)).length > 0);
     assert.equal(await isConfirmed(String(end?.['lsn'])), false);
     await order('forever');
     await until('the commit is confirmed', () => isConfirmed(String(end?.['lsn'])));

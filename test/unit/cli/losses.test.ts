@@ -149,8 +149,8 @@ test('commits that wait for no standby are lost in a failover, and not in a swit
     { role: null, database: 'shop', value: 'on' },
   ];
   const facts = factsOf({}, { subscriptions, overrides });
-  assert.deepEqual(textOf(failoverLosses(facts, 'n2')).match(/(?<=ALTER ).*(?= (RE)?SET)/g), [
-    ...['SUBSCRIPTION s0', 'SUBSCRIPTION s1', 'SUBSCRIPTION s2'],
+  assert.deepEqual(textOf(failoverLosses(facts, 'n2')).match(/(?<=ALTER ).*(?= RESET)|subscription s\d/g), [
+    ...['subscription s0', 'subscription s1', 'subscription s2'],
     ...['ROLE app', 'ROLE app IN DATABASE shop', 'ROLE ALL'],
   ]);
   assert.deepEqual(lossesOf(facts, 'n2'), []);
@@ -159,6 +159,17 @@ test('commits that wait for no standby are lost in a failover, and not in a swit
     failoverLosses(withoutSync, 'n2').map(({ text }) => text.includes('synchronous replication is off')),
     subscriptions.map(() => true),
   );
+});
+
+test('a subscription is safe once every node has the commit gate of this release', () => {
+  const subscriptions = [{ database: 'shop', name: 'feed', synchronousCommit: 'off' }];
+  const lossesWith = (gateVersion: number | null): string => {
+    const present = { poll: { gateVersion: 7 } };
+    const cluster = clusterOf({ n1: present, n2: present, n3: { poll: { gateVersion } } });
+    return textOf(failoverLosses(factsOf({}, { subscriptions }, cluster), 'n2'));
+  };
+  assert.equal(lossesWith(7), '');
+  for (const version of [6, null]) assert.match(lossesWith(version), /older than 0\.10\.0 on n3:/);
 });
 
 test('a target that lacks an extension, a library, archiving or the same collation is named', () => {

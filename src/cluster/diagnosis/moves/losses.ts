@@ -85,7 +85,7 @@ export function failoverLosses(facts: MoveFacts, target: string | null): readonl
   return [
     ...lossesOf(facts, target),
     ...uncomparedSlots(facts, target),
-    ...(contents === null ? [] : commitLosses(contents, cluster.registry)),
+    ...(contents === null ? [] : commitLosses(contents, cluster)),
   ];
 }
 

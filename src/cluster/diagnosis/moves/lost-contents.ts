@@ -1,6 +1,6 @@
 /** The data that no standby gets, or gets too late. These losses are the same at every target. Pure. */
 
-import type { Registry } from '../../../core/model/types.js';
+import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
 import type { CommitOverride, Contents, DatabaseFault } from '../../polls/database-contents.js';
 import { waitsForNobody } from '../prerequisites/commits.js';
 import { formatFirstItems, type Loss, type LossKind, lossOf } from './loss.js';
@@ -56,25 +56,31 @@ function unreadLosses(unread: readonly DatabaseFault[]): readonly Loss[] {
 }
 
 /** Lost only in a failover. A master that stops cleanly first sends all its WAL. */
-export function commitLosses({ subscriptions, overrides }: Contents, registry: Registry): readonly Loss[] {
-  const isSync = registry.syncWished > 0;
-  const subscribed = subscriptions.flatMap(({ database, name, synchronousCommit: value }) => {
-    const causes = [
-      ...(waitsForNobody(value) ? [`its synchronous_commit is ${value}`] : []),
-      ...(isSync ? [] : ['synchronous replication is off']),
-    ];
-    if (causes.length === 0) return [];
-    const fixes = [
-      ...(isSync ? [] : ['turn synchronous replication on (docs/durability.md)']),
-      ...(waitsForNobody(value)
-        ? [`in database "${database}": ALTER SUBSCRIPTION ${name} SET (synchronous_commit = on);`]
-        : []),
-    ];
-    const text = `the subscription ${name} of database "${database}" can lose rows in a failover, because ${causes.join(' and ')}: the master confirms rows that no standby has, and the publisher does not send them again`;
-    return [lossOf(lostSubscribed, null, { text, fix: fixes.join('; ') })];
+export function commitLosses({ subscriptions, overrides }: Contents, cluster: ClusterPoll): readonly Loss[] {
+  const isSync = cluster.registry.syncWished > 0;
+  const ungated = nodesThatConfirmEarly(cluster).join(', ');
+  const subscribed = subscriptions.flatMap(({ database, name, synchronousCommit }) => {
+    if (isSync && (ungated === '' || !waitsForNobody(synchronousCommit))) return [];
+    const [cause, fix] = isSync
+      ? [
+          `the commit gate is missing, off or older than 0.10.0 on ${ungated}`,
+          'load the commit gate of this release there, and keep it on (docs/gate.md)',
+        ]
+      : ['synchronous replication is off', 'turn synchronous replication on (docs/durability.md)'];
+    const text = `the subscription ${name} of database "${database}" can lose rows in a failover, because ${cause}: the master confirms rows that no standby has, and the publisher does not send them again`;
+    return [lossOf(lostSubscribed, null, { text, fix })];
   });
   // Without synchronous replication, no commit waits for a standby anyway.
   return [...subscribed, ...(isSync ? overrides.flatMap(overrideLosses) : [])];
+}
+
+/** From version 7 on, the commit gate holds a subscription's confirmations back. Any node may become master. */
+function nodesThatConfirmEarly({ nodes }: ClusterPoll): readonly string[] {
+  return nodes.flatMap((node) => {
+    const poll = answered(node);
+    if (node.voter.kind !== 'node' || !poll) return [];
+    return (poll.gateVersion ?? 0) >= 7 && poll.observation.gate?.state !== 'off' ? [] : [node.voter.name];
+  });
 }
 
 function overrideLosses({ role, database, value }: CommitOverride): readonly Loss[] {
