@@ -27,3 +27,174 @@ begin
   end if;
 end
 $$;
+
+create or replace function pgkeeper.sync_wish() returns text
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select coalesce((select nullif(btrim(c.sync_wish), '') from pgkeeper.cluster_state c
+                   where c.sync_wished > 0 or c.sync_wish not like 'ANY % (*)'),
+                  case when current_setting('synchronous_standby_names') ~ '(^|[^A-Za-z0-9_$])pgkeeper_hold($|[^A-Za-z0-9_$])' then ''
+                       else current_setting('synchronous_standby_names') end)
+$$;
+
+create or replace function pgkeeper.refuse_one_zone(node text, zone text, stays boolean) returns void
+language plpgsql stable
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  way_out   constant text := 'run: pgkeeper set pg_keeper.zone_mode=auto';
+  state     record;
+  before    record;
+  after     record;
+  own_list  boolean := pgkeeper.sync_wish() not like '%(*)';
+  -- `*` and its name make a new node a member.
+  is_listed boolean := pgkeeper.sync_wish() like '%*%' or strpos(pgkeeper.sync_wish(), node) > 0;
+  is_auto   boolean := coalesce(lower(nullif(current_setting('pg_keeper.auto_sync', true), '')) ~ '^ *(on|t|y|1)',
+                                (select c.sync_wish like 'ANY % (*)' from pgkeeper.cluster_state c));
+begin
+  if lower(current_setting('pg_keeper.zone_mode', true)) is distinct from 'strict' then
+    return;
+  end if;
+  select c.master, c.sync_wished, c.sync_needed, c.sync_members into state from pgkeeper.cluster_state c;
+  select count(z.zone) > 0 as has_zones,
+         count(*) filter (where z.zone <> home.zone and n.name = any (state.sync_members)
+                            and n.name in (select r.application_name from pg_stat_replication r)) > 0 as is_served
+    into before
+    from pgkeeper.node_info n
+    left join pgkeeper.zones z on z.name = n.name
+    left join pgkeeper.zones home on home.name = state.master;
+  if before.has_zones and state.sync_wished > 0 and not before.is_served then
+    return;
+  end if;
+  if has_table_privilege('pg_file_settings', 'select') and has_function_privilege('pg_show_all_file_settings()', 'execute') then
+    own_list := own_list or exists (select from pg_file_settings f
+      where lower(f.name collate "C") = 'synchronous_standby_names' and f.sourcefile not like '%postgresql.auto.conf');
+  end if;
+  with nodes as (
+    select n.name, z.zone, n.name = any (state.sync_members) and state.sync_needed > 0 as is_member,
+           n.name in (select r.application_name from pg_stat_replication r) as streams
+      from pgkeeper.node_info n left join pgkeeper.zones z on z.name = n.name where n.name <> node
+    union all
+    select node, refuse_one_zone.zone, is_listed,
+           node in (select r.application_name from pg_stat_replication r) or node not in (select n.name from pgkeeper.node_info n)
+      where stays)
+  select count(*) as nodes, count(n.zone) > 0 as has_zones,
+         count(*) filter (where n.zone <> home.zone and n.streams) as away,
+         count(*) filter (where n.zone <> home.zone and n.streams and n.is_member) as members_away,
+         count(*) filter (where n.is_member and (n.zone <> home.zone) is not true) as members_at_home
+    into after
+    from nodes n left join nodes home on home.name = state.master;
+  if not after.has_zones
+     or state.sync_wished = 0 and (after.nodes < 2 or not is_auto) then
+    return;
+  elsif stays and zone is null then
+    raise exception 'zone_mode is strict, so node "%" needs a zone: as master, it would make every commit wait', node
+      using errcode = 'object_not_in_prerequisite_state',
+            hint = case when node in (select n.name from pgkeeper.node_info n union all select r.name from pgkeeper.replica_info r)
+                        then 'Give it one with pgkeeper zone; or '
+                        else 'Give it one with --zone, or with set_zone in the same statement; or ' end || way_out;
+  elsif not before.has_zones and after.away = 0 then
+    raise exception 'zone_mode is strict, and every commit would wait as soon as one node has a zone'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'First ' || way_out || '; give each node its zone; then set strict again.';
+  -- auto_sync follows the zones. An operator's own list keeps its members and its count.
+  elsif after.away = 0
+        or own_list and state.sync_wished > 0
+           and (after.members_away = 0 or after.members_at_home >= state.sync_wished) then
+    raise exception 'zone_mode is strict, and every commit would wait: no standby outside the zone of "%" would have to confirm it', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Add a node in another zone first, or ' || way_out;
+  end if;
+end
+$$;
+
+create or replace function pgkeeper.add_node(node_name text, conninfo text) returns boolean
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '60s'
+set pg_keeper.edit_node_info = 'on'
+as $$
+declare
+  facts     jsonb;
+  first     boolean;
+  own       text := nullif(current_setting('pg_keeper.node_name', true), '');
+  identity  text;
+  promotion uuid := gen_random_uuid();
+  logged    text := pgkeeper.hide_statement();
+  done      text;
+  is_unset  boolean := coalesce(current_setting('pg_keeper.auto_sync', true), '') = '';
+begin
+  done := pgkeeper.begin_change('add_node', conninfo);
+  if done is not null then
+    -- dblink does not pass on the warning of the second session.
+    perform pgkeeper.warn_without_worker(node_name, conninfo);
+    return done::boolean;
+  end if;
+  if conninfo is null or btrim(conninfo) = '' then
+    raise exception 'conninfo must not be %', case when conninfo is null then 'NULL' else 'empty' end
+      using errcode = case when conninfo is null then 'null_value_not_allowed' else 'invalid_parameter_value' end,
+            hint = 'Give a libpq connection string by which every node reaches this one, such as ''host=... port=5432 dbname=... user=...''.';
+  end if;
+  lock table pgkeeper.node_info in share update exclusive mode;
+  perform pgkeeper.check_node_name(node_name);
+  perform pgkeeper.check_conninfo(node_name, conninfo);
+  first := not exists (select from pgkeeper.node_info);
+  select c.system_identifier into identity from pgkeeper.cluster_state c;
+
+  if first and own <> node_name then
+    raise exception 'register the master first: no node is registered yet, and this server is "%" (pg_keeper.node_name), not "%"', own, node_name
+      using errcode = 'invalid_parameter_value',
+            hint = format('Register this server as "%s" with SELECT pgkeeper.add_node(...), then each standby.', own);
+  end if;
+
+  if first then
+    facts := pgkeeper.server_facts(conninfo);
+    perform pgkeeper.check_first_node(facts);
+  else
+    -- A call of set_zone in the same statement checks this with the node's zone.
+    if current_query() collate "C" !~* 'set_zone' then
+      perform pgkeeper.refuse_one_zone(node_name, (select z.zone from pgkeeper.zones z where z.name = node_name), true);
+    end if;
+    perform pgkeeper.check_joining(node_name, conninfo);
+    facts := pgkeeper.standby_facts(conninfo);
+    perform pgkeeper.check_standby_node(node_name, conninfo, facts);
+    perform pgkeeper.refuse_beside_lost_node();
+  end if;
+  perform pgkeeper.check_database(facts);
+  perform pgkeeper.warn_without_worker(node_name, conninfo);
+
+  perform from pgkeeper.cluster_state c for update;
+  if first then
+    -- Delete what an earlier cluster left behind. Its witnesses would become voters of this cluster.
+    delete from pgkeeper.witness_info;
+    delete from pgkeeper.node_plan;
+    -- pg_upgrade and a restored dump also bring the open request, the pause and the synchronous set of that cluster.
+    if identity <> facts ->> 'identifier' then
+      update pgkeeper.requests r set state = 'refused', reason = 'it was made in another cluster', changed_at = clock_timestamp()
+        where r.state in ('asked', 'running', 'handing-over');
+      update pgkeeper.cluster_plan c set pause = 'off' where c.pause <> 'off';
+      update pgkeeper.cluster_state c set sync_members = '{}', sync_needed = 0, sync_wished = 0,
+        sync_wish = case when is_unset and c.sync_wish like 'ANY % (*)' then 'ANY 1 (*)' else '' end;
+    end if;
+    -- A new cluster is synchronous unless somebody has chosen. With this list, the workers take auto_sync as on.
+    if is_unset and current_setting('synchronous_standby_names') = '' then
+      update pgkeeper.cluster_state c set sync_wish = 'ANY 1 (*)' where c.epoch = 0;
+    end if;
+  end if;
+  insert into pgkeeper.node_info (name, conninfo, is_master) values (node_name, add_node.conninfo, first);
+  perform pgkeeper.refresh_flags();
+  if first then
+    update pgkeeper.cluster_state c
+      set epoch = c.epoch + 1, promotion_id = promotion, system_identifier = facts ->> 'identifier',
+          promotions = jsonb_build_array(jsonb_build_object(
+            'timeline', ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int, 'id', promotion)),
+          master = node_name, voters = pgkeeper.registry_json();
+  end if;
+  insert into pgkeeper.events (epoch, node, code, sentence, details)
+    select c.epoch, node_name, 'node-added',
+           format('%s was registered as %s', node_name, case when first then 'master' else 'standby' end),
+           jsonb_build_object('version', c.version, 'nodes', jsonb_array_length(c.nodes))
+    from pgkeeper.cluster_state c;
+  perform pgkeeper.show_statement(logged);
+  return true;
+end
+$$;

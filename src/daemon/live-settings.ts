@@ -33,7 +33,7 @@ export class LiveSettings {
   constructor(loaded: LoadedSettings, settings: Settings, options: LiveSettingsOptions) {
     this.#options = options;
     this.#settings = settings;
-    this.#core = withUnsetAutoSync(coreSettingsOf(settings), loaded);
+    this.#core = coreSettingsOf(settings);
     this.kept = new KeptSettings([...loaded.values.values()], settings.dataDirectory);
     this.#hear(loaded);
   }
@@ -88,22 +88,15 @@ export class LiveSettings {
     const needRestart = fixed.filter((key) => loaded.settings?.[key] !== this.#settings[key]);
     if (needRestart.length > 0)
       logger.warn({ needRestart }, `takes effect after a restart of the worker: ${needRestart.join(', ')}`);
-    const core = withUnsetAutoSync(coreSettingsOf(next, this.#core.seed), loaded);
-    const hasChanged =
-      JSON.stringify(next) !== JSON.stringify(this.#settings) || core.autoSync !== this.#core.autoSync;
+    const hasChanged = JSON.stringify(next) !== JSON.stringify(this.#settings);
     this.#settings = next;
     if (hasChanged) {
-      this.#core = core;
+      this.#core = coreSettingsOf(next, this.#core.seed);
       logger.level = next.logLevel;
       logger.info(shownSettings(next), 'settings changed');
     }
     onReload(hasChanged);
   }
-}
-
-/** The core tells a missing auto_sync from an explicit `off`. */
-function withUnsetAutoSync(core: CoreSettings, { values }: LoadedSettings): CoreSettings {
-  return values.get('auto_sync')?.source.kind === 'default' ? { ...core, autoSync: undefined } : core;
 }
 
 /** Names the source of a setting that the server's files cannot override. Null if it has none. */

@@ -37,8 +37,6 @@ const longestPauseMs = 60_000;
 /** The handover unit's TimeoutStopSec allows for this shutdown_timeout. */
 export const longestShutdownMs = 600_000;
 const longestGraceMs = 86_400_000;
-/** What a new cluster gets, and what `check` advises. */
-export const usualWorkerGrace = '60s';
 const longestWarmingMs = 3_600_000;
 const longestBackupIntervalMs = 366 * 86_400_000;
 /** 100 years. No timer uses this value, so it may exceed the usual limit. */
@@ -91,8 +89,8 @@ export const settingsTable = {
   workerGraceMs: setting(
     'worker_grace',
     duration(0, longestGraceMs),
-    '0',
-    'how long a master may keep running without its worker or its lease, while its standbys confirm its WAL; 0 = it is killed after T',
+    '60s',
+    'how long a master may keep running without its worker or its lease, while its standbys confirm its WAL; at least T; 0 = it is killed after T',
   ),
   holdTimeMs: setting(
     'hold_time',
@@ -146,8 +144,8 @@ export const settingsTable = {
   eventMode: setting(
     'event_mode',
     oneOf(['warnings', 'pager']),
-    'warnings',
-    'pager: event_command is not run for planned work or short faults, but is also run when a failover or a fault has ended',
+    'pager',
+    'pager: event_command is not run for planned work or short faults, and is also run when a failover or a fault has ended; warnings: it is run at once for every warning',
   ),
   startCommand: setting(
     'start_command',
@@ -165,13 +163,13 @@ export const settingsTable = {
   handoverOnStop: setting(
     'handover_on_stop',
     onOff,
-    'off',
+    'on',
     "switch over before systemd stops the master's unit, as for a reboot or a package upgrade",
   ),
   handoverOnWorkerStop: setting(
     'handover_on_worker_stop',
     onOff,
-    'off',
+    'on',
     "switch over before systemd stops the master's worker, but not before it restarts it",
   ),
   cloneCommand: setting(
@@ -297,8 +295,8 @@ export const settingsTable = {
   autoSync: setting(
     'auto_sync',
     onOff,
-    'off',
-    'if synchronous_standby_names is not configured, make commits wait for enough standbys to survive the loss of any minority',
+    null,
+    'if synchronous_standby_names is not configured, make commits wait for enough standbys to survive the loss of any minority (default on, but an asynchronous cluster stays so until this is set)',
   ),
   syncMode: setting(
     'sync_mode',
@@ -466,7 +464,7 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     workerGraceMs: settings.workerGraceMs,
     holdTimeMs: settings.holdTimeMs ?? undefined,
     fastFailover: settings.fastFailover,
-    autoSync: settings.autoSync,
+    autoSync: settings.autoSync ?? undefined,
     syncMode: settings.syncMode,
     zoneMode: settings.zoneMode,
     replicationTls: settings.replicationTls,

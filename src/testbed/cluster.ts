@@ -28,7 +28,7 @@ export interface ClusterOptions {
   readonly release?: { readonly migrations: string; readonly grants: string };
   readonly keepaliveTime?: string;
   readonly keepaliveCount?: number;
-  /** synchronous_standby_names of every server; '' = asynchronous. */
+  /** synchronous_standby_names of every server; '' = asynchronous. Default: what pgkeeper chooses. */
   readonly syncNames?: string;
   /** Extra settings for every server. */
   readonly settings?: Readonly<Record<string, string>>;
@@ -135,11 +135,11 @@ export class TestCluster {
     await (this.options.makeServers ?? makeServers)(this, names);
     progress('registering the nodes and starting their workers');
     const { server: master } = this.node(first);
-    await this.register(first, master);
+    const { syncNames = '' } = this.options;
+    await this.register(first, master, syncNames !== '');
     for (const node of this.nodes) node.worker.start();
     for (const name of names.slice(1)) await this.register(name, master);
     // Enable synchronous replication last, because commits would wait for standbys that do not exist yet.
-    const syncNames = this.options.syncNames ?? '';
     if (syncNames !== '')
       for (const { server } of this.nodes)
         await server.changeSettings({ synchronous_standby_names: syncNames });
@@ -153,6 +153,7 @@ export class TestCluster {
       'pg_keeper.node_name': name,
       'pg_keeper.keepalive_time': options.keepaliveTime ?? '5s',
       'pg_keeper.keepalive_count': String(options.keepaliveCount ?? 3),
+      ...(options.syncNames === '' ? { 'pg_keeper.auto_sync': 'off' } : {}),
       ...options.settings,
       ...options.settingsOf?.[name],
     };
@@ -203,12 +204,14 @@ export class TestCluster {
     );
   }
 
-  async register(name: string, onMaster: TestServer): Promise<void> {
+  /** With `awaitsList`, a new cluster does not begin with the default list, because its own is yet to be set. */
+  async register(name: string, onMaster: TestServer, awaitsList = false): Promise<void> {
     const { server } = this.node(name);
     const streamSql = `select from pg_stat_replication where application_name = $1 and state = 'streaming'`;
     if (server !== onMaster)
       await until(`${name} streams`, async () => (await onMaster.poll(streamSql, [name])).length > 0);
-    await onMaster.query('select pgkeeper.add_node($1, $2)', [name, server.conninfo(keeperRole)]);
+    const from = awaitsList ? "from set_config('pg_keeper.auto_sync', 'off', true)" : '';
+    await onMaster.query(`select pgkeeper.add_node($1, $2) ${from}`, [name, server.conninfo(keeperRole)]);
   }
 
   /**
@@ -217,7 +220,9 @@ export class TestCluster {
    */
   async untilSettled(masterName: string, timeoutMs = 60_000): Promise<void> {
     const { server } = this.node(masterName);
-    const wantsSync = (this.options.syncNames ?? '') !== '';
+    const { syncNames, nodes, release } = this.options;
+    // The SQL objects of an earlier release begin without sync.
+    const wantsSync = syncNames === undefined ? nodes > 1 && release === undefined : syncNames !== '';
     await until(
       `the cluster of ${masterName} is settled`,
       async () => {

@@ -2,7 +2,6 @@
 
 import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
-import { usualWorkerGrace } from '../../src/settings/settings.js';
 import { replicationLimits } from '../../src/setup/host/server-settings.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
@@ -64,7 +63,7 @@ export class Site {
         'pg_keeper.auto_sync': 'on',
         ...(layout.gate === false
           ? {}
-          : { 'pg_keeper.worker_grace': usualWorkerGrace, ...this.#gateOf(layout.release) }),
+          : { 'pg_keeper.worker_grace': '60s', ...this.#gateOf(layout.release) }),
         ...(layout.replicas === undefined ? {} : replicationLimits),
         ...layout.settings,
       },

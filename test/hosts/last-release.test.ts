@@ -79,7 +79,7 @@ cluster.step('restart refuses a master whose unit is masked, and then loads the 
   await cluster.untilWhole();
   const check = await master.run('pgkeeper check');
   assert.match(check, /^0 problems/m);
-  assert.doesNotMatch(check, /worker_grace is 0/);
+  assert.doesNotMatch(check, /worker_grace cannot/);
 });
 
 cluster.step('a rebuilt standby runs in its unit', async () => {
@@ -89,9 +89,9 @@ cluster.step('a rebuilt standby runs in its unit', async () => {
   assert.notEqual(await cluster.postmaster(standbys[0]), before);
 });
 
-cluster.step('the upgraded units hand over at a stop of the worker, once that is set', async () => {
+cluster.step('the upgraded units hand over at a stop of the worker', async () => {
   const { master } = await cluster.untilWhole();
-  await master.run('pgkeeper set pg_keeper.handover_on_worker_stop=on && systemctl stop pgkeeper');
+  await master.run('systemctl stop pgkeeper');
   await cluster.untilWrites(master);
   await master.run('systemctl start pgkeeper');
   assert.equal(await cluster.lastReason(), 'switchover');

@@ -1,7 +1,6 @@
 /** The upgrade from the .deb of release 0.3.0, the last one whose workers start servers outside their units. */
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
-import { until } from '../../src/testbed/until.js';
 import { asPostgres, debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
 
@@ -48,7 +47,6 @@ cluster.step('the package upgrade and one restart put them back, with no failove
   await master.run('pgkeeper migrate');
   for (const { name } of cluster.hosts)
     assert.match(await check(master), new RegExp(`${name} runs outside its systemd unit`));
-  assert.match(await check(master), /pgkeeper set pg_keeper.handover_on_stop=on/);
   await master.run('pgkeeper restart');
   const reasons = await cluster.query(
     (await cluster.untilWhole()).master,
@@ -58,15 +56,10 @@ cluster.step('the package upgrade and one restart put them back, with no failove
   assert.doesNotMatch(await check(master), /outside/);
 });
 
-cluster.step('the cluster opts in to the handover', async () => {
+cluster.step('a reboot hands over, although nobody has asked for that', async () => {
   const [, , own] = cluster.hosts as [SystemdHost, SystemdHost, SystemdHost];
-  await own.run('pgkeeper set pg_keeper.handover_on_stop=on');
   if ((await cluster.untilWhole()).master !== own) await own.run('pgkeeper switchover n3');
   await cluster.untilWhole();
-  await until(
-    'check is content',
-    async () => assert.doesNotMatch(await check(own), /handover_on_stop/) ?? true,
-  );
   await own.reboot();
   assert.equal(await cluster.lastReason(), 'switchover');
 });

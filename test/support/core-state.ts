@@ -9,6 +9,8 @@ export const defaultSettings: Omit<CoreSettings, 'name' | 'seed'> = {
   keepaliveCount: 3,
   leaseTtlMs: 10_000,
   fastFailover: true,
+  // A scenario's `names` are then the only list.
+  autoSync: false,
   quorum: 'auto',
   priority: 100,
   startupGraceMs: 30_000,

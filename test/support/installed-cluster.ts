@@ -28,7 +28,7 @@ export class InstalledCluster extends TestCluster {
   }
 
   override async create(): Promise<void> {
-    const { nodes, syncNames = '' } = this.options;
+    const { nodes, syncNames } = this.options;
     const first = await this.addServer('n1');
     const network = ['--network', first.server.host.replace(/\d+$/, '0/24')];
     const sync = syncNames === '' ? ['--async'] : [];

@@ -68,9 +68,7 @@ export class PagedCluster extends LoopbackCluster {
     await this.untilHealthy();
     const line = `echo "$PGKEEPER_NODE|$PGKEEPER_EVENT|$PGKEEPER_FINDING|$PGKEEPER_SENTENCE" | tr '\\n' ' '; echo`;
     const command = `cd ${this.pagerFolder} && test ! -e "$PGKEEPER_NODE" && echo "$(${line})" >> "$PGKEEPER_NODE.pages"`;
-    await succeeds(
-      this.run(this.n1, 'set', 'pg_keeper.event_mode=pager', `pg_keeper.event_command=${command}`),
-    );
+    await succeeds(this.run(this.n1, 'set', `pg_keeper.event_command=${command}`));
   }
 
   /** Returns the pages of all nodes since the last call. */

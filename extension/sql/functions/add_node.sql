@@ -19,6 +19,7 @@ declare
   promotion uuid := gen_random_uuid();
   logged    text := pgkeeper.hide_statement();
   done      text;
+  is_unset  boolean := coalesce(current_setting('pg_keeper.auto_sync', true), '') = '';
 begin
   done := pgkeeper.begin_change('add_node', conninfo);
   if done is not null then
@@ -69,7 +70,12 @@ begin
       update pgkeeper.requests r set state = 'refused', reason = 'it was made in another cluster', changed_at = clock_timestamp()
         where r.state in ('asked', 'running', 'handing-over');
       update pgkeeper.cluster_plan c set pause = 'off' where c.pause <> 'off';
-      update pgkeeper.cluster_state c set sync_wish = '', sync_members = '{}', sync_needed = 0, sync_wished = 0;
+      update pgkeeper.cluster_state c set sync_members = '{}', sync_needed = 0, sync_wished = 0,
+        sync_wish = case when is_unset and c.sync_wish like 'ANY % (*)' then 'ANY 1 (*)' else '' end;
+    end if;
+    -- A new cluster is synchronous unless somebody has chosen. With this list, the workers take auto_sync as on.
+    if is_unset and current_setting('synchronous_standby_names') = '' then
+      update pgkeeper.cluster_state c set sync_wish = 'ANY 1 (*)' where c.epoch = 0;
     end if;
   end if;
   insert into pgkeeper.node_info (name, conninfo, is_master) values (node_name, add_node.conninfo, first);

@@ -13,6 +13,8 @@ declare
   own_list  boolean := pgkeeper.sync_wish() not like '%(*)';
   -- `*` and its name make a new node a member.
   is_listed boolean := pgkeeper.sync_wish() like '%*%' or strpos(pgkeeper.sync_wish(), node) > 0;
+  is_auto   boolean := coalesce(lower(nullif(current_setting('pg_keeper.auto_sync', true), '')) ~ '^ *(on|t|y|1)',
+                                (select c.sync_wish like 'ANY % (*)' from pgkeeper.cluster_state c));
 begin
   if lower(current_setting('pg_keeper.zone_mode', true)) is distinct from 'strict' then
     return;
@@ -47,7 +49,7 @@ begin
     into after
     from nodes n left join nodes home on home.name = state.master;
   if not after.has_zones
-     or state.sync_wished = 0 and (after.nodes < 2 or coalesce(lower(current_setting('pg_keeper.auto_sync', true)), '') !~ '^ *(on|t|y|1)') then
+     or state.sync_wished = 0 and (after.nodes < 2 or not is_auto) then
     return;
   elsif stays and zone is null then
     raise exception 'zone_mode is strict, so node "%" needs a zone: as master, it would make every commit wait', node

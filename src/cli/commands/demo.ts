@@ -8,7 +8,6 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
 import { gateLibrary, preloadSetting } from '../../process/gate-library.js';
-import { usualWorkerGrace } from '../../settings/settings.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printStderr, tableLines } from '../../terminal/output.js';
@@ -50,7 +49,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   const serverPorts = firstPort === null ? [] : nodeNames.map((_, i) => firstPort + i);
   const listeners = options.keep === true ? await listenersFor(nodeNames, serverPorts) : null;
   const progress = new Progress();
-  const settings: Record<string, string> = { 'pg_keeper.worker_grace': usualWorkerGrace };
+  const settings: Record<string, string> = {};
   const cluster = new TestCluster({
     ...plan,
     program: process.argv[1] ?? '',

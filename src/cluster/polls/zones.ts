@@ -4,7 +4,7 @@ import type { SyncState } from '../../core/model/effects.js';
 import { priorityOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
 import { hasZones, isInTwoZones, zoneOf } from '../../core/model/zones.js';
-import { autoNeeded, resolveDesiredSync } from '../../core/replication/sync-plan.js';
+import { autoList, isAutoByDefault, resolveDesiredSync } from '../../core/replication/sync-plan.js';
 import type { ZoneMode } from '../../postgres/reports/zone-notice.js';
 import { answeringNodes, answerOf, type ClusterPoll, settingsOfNode, workerStateOf } from './cluster-poll.js';
 
@@ -53,11 +53,14 @@ export interface NewDesiredSync {
 /** True if that node, as master, takes its desired configuration from auto_sync, which follows the zones. */
 export function usesAutoSync(cluster: ClusterPoll, name: string, { autoSync }: NewDesiredSync = {}): boolean {
   const poll = answerOf(cluster, name) ?? answeringNodes(cluster)[0]?.poll;
-  if (poll === undefined || (autoSync ?? settingsOfNode(poll, name).settings?.autoSync) !== true)
-    return false;
   const { registry } = cluster;
+  if (
+    poll === undefined ||
+    !(autoSync ?? settingsOfNode(poll, name).settings?.autoSync ?? isAutoByDefault(registry))
+  )
+    return false;
   if (poll.configuredNames !== undefined) return poll.configuredNames === null;
-  return registry.syncWish === `ANY ${autoNeeded(registry, registry.master)} (*)`;
+  return registry.syncWish === autoList(registry, registry.master);
 }
 
 /** R and k under `master`, while only the nodes in `available` stream. */
@@ -70,9 +73,7 @@ export function syncSetUnder(
   const { registry } = cluster;
   const ownList =
     (master !== registry.master && answerOf(cluster, master)?.configuredNames) || registry.syncWish;
-  const text =
-    change.names ??
-    (usesAutoSync(cluster, master, change) ? `ANY ${autoNeeded(registry, master)} (*)` : ownList);
+  const text = change.names ?? (usesAutoSync(cluster, master, change) ? autoList(registry, master) : ownList);
   const desiredSync = resolveDesiredSync(
     text,
     master,

@@ -30,6 +30,8 @@ import {
   unableTimeoutMs,
 } from '../replication/established.js';
 import {
+  autoList,
+  isAutoByDefault,
   namesFor,
   namesNobody,
   noDesiredSync,
@@ -83,7 +85,10 @@ export function desiredSyncFor(
   formerMaster: string | null,
 ): DesiredSync {
   const former = formerMaster === k.settings.name ? null : formerMaster;
-  const text = file === null || file === '' ? registry.syncWish : file;
+  // The k of auto_sync depends on the master's zone.
+  const isDefault = k.settings.autoSync === undefined && isAutoByDefault(registry);
+  const inherited = isDefault ? autoList(registry, k.settings.name) : registry.syncWish;
+  const text = file === null || file === '' ? inherited : file;
   const desiredSync = resolveDesiredSync(text, k.settings.name, former, registry.nodes);
   if (desiredSync.kind !== 'refused' && !namesNobody(desiredSync)) return desiredSync;
   const kept = resolveDesiredSync(registry.syncWish, k.settings.name, former, registry.nodes);

@@ -38,6 +38,7 @@ export function newMaster(
     desiredSyncText: desiredSyncInFile === undefined ? null : (k.registry?.syncWish ?? null),
     isDesiredSyncAltered: false,
     isLeftToAutoSync: false,
+    hasDefaultList: false,
     lackedAutoSync: k.settings.autoSync === undefined,
     storedSyncVersion: null,
     appliedNames: null,

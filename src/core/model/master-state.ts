@@ -53,6 +53,8 @@ export interface Master {
   lackedAutoSync: boolean;
   /** The files had no list at that read, and left it to auto_sync. */
   isLeftToAutoSync: boolean;
+  /** auto_sync is not set, and counts as on: `desiredSyncText` is its list, and follows the voters and the zones. */
+  hasDefaultList: boolean;
   /** The `storedVersion` of that read; null = an ALTER SYSTEM has come since. */
   storedSyncVersion: string | null;
   /**

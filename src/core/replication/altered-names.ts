@@ -12,6 +12,7 @@ import { due, note, send, type Turn } from '../links/turn.js';
 import type { Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { holdNames, type Observation, type Registry } from '../model/types.js';
+import { autoList } from './sync-plan.js';
 
 /**
  * If no cluster state shows that sync was ever on, the setting may always have been empty. The cluster state
@@ -29,9 +30,11 @@ export function takeAsDesiredSync(k: Keeper, turn: Turn, m: Master, observation:
   if (names === m.appliedNames || names === holdNames) return;
   const isAltered = !isOverrideLost(m, observation);
   if (!isAltered && !m.isDesiredSyncAltered) return;
-  const text = isAltered ? names : (m.desiredSyncInFile ?? '');
+  const byDefault = m.lackedAutoSync && k.registry !== null ? autoList(k.registry, k.settings.name) : '';
+  const text = isAltered ? names : (m.desiredSyncInFile ?? byDefault);
   if (text === m.desiredSyncText) return;
   m.desiredSyncText = text;
+  m.hasDefaultList = false;
   m.isDesiredSyncAltered = isAltered;
   m.oldMaster = null;
   // Only a later `pgkeeper set` undoes this, and the last read may have missed an earlier one.

@@ -5,7 +5,14 @@ import type { Answer } from '../model/events.js';
 import type { Master } from '../model/master-state.js';
 import type { Keeper } from '../model/state.js';
 import { holdNames } from '../model/types.js';
-import { configuredNames, isAutoList, isManaged, isSameDesiredSync } from './sync-plan.js';
+import {
+  autoList,
+  configuredNames,
+  isAutoByDefault,
+  isAutoList,
+  isManaged,
+  isSameDesiredSync,
+} from './sync-plan.js';
 
 type DesiredSyncAnswer = Extract<Answer, { kind: 'desired-sync' }>;
 
@@ -36,13 +43,23 @@ function isTakenBack(k: Keeper, m: Master, file: string | null, answer: DesiredS
 }
 
 /**
+ * What the cluster state remembers. The list that add_node has put there is only a default, and yields to every choice
+ * until it has come into force.
+ */
+function rememberedNames({ registry, settings }: Keeper, { file, effective }: DesiredSyncAnswer): string {
+  if (registry === null) return '';
+  const isChosen = settings.autoSync === false || file !== null || !['', holdNames].includes(effective);
+  return isChosen && !isManaged(registry) && isAutoList(registry.syncWish) ? '' : registry.syncWish;
+}
+
+/**
  * Chooses the desired configuration: the local configuration files first, then what the cluster state
  * remembers, then the value in effect.
  */
 export function ingestDesiredSync(k: Keeper, turn: Turn, m: Master, answer: DesiredSyncAnswer): void {
   const { effective } = answer;
   const file = configuredNames(k, answer.file);
-  const known = k.registry?.syncWish ?? '';
+  const known = rememberedNames(k, answer);
   const first = m.desiredSyncInFile === undefined;
   const changed = !first && (m.desiredSyncInFile !== file || isTakenBack(k, m, file, answer));
   m.lackedAutoSync = k.settings.autoSync === undefined;
@@ -51,16 +68,25 @@ export function ingestDesiredSync(k: Keeper, turn: Turn, m: Master, answer: Desi
   // Files with an error are ignored. Once they are fixed, they count as read for the first time.
   m.desiredSyncInFile = answer.readable ? file : undefined;
   const altered = !first && !changed && isAltered(k, m, file, effective);
-  if (!first && !changed && !altered) return;
-  const adopted = effective.includes(holdNames) ? '' : effective;
-  const fromFile = file !== null && file.trim() !== '' ? file : null;
-  const isKnown = fromFile !== null && isSameDesiredSync(fromFile, known, k.settings.name);
-  const remembered = fromFile !== null && !isKnown ? fromFile : known !== '' ? known : adopted;
-  const text = changed ? (file ?? '') : altered ? effective : remembered;
-  m.isDesiredSyncAltered = altered && effective !== (file ?? '');
+  const hadChoice = (m.desiredSyncText ?? '') !== '' || m.isDesiredSyncAltered;
+  let text = m.desiredSyncText ?? '';
+  if (first || changed || altered) {
+    const adopted = effective.includes(holdNames) ? '' : effective;
+    const fromFile = file !== null && file.trim() !== '' ? file : null;
+    const isKnown = fromFile !== null && isSameDesiredSync(fromFile, known, k.settings.name);
+    const remembered = fromFile !== null && !isKnown ? fromFile : known !== '' ? known : adopted;
+    text = changed ? (file ?? '') : altered ? effective : remembered;
+    m.isDesiredSyncAltered = altered && effective !== (file ?? '');
+  }
+  const { registry } = k;
+  const isUnset = registry !== null && m.lackedAutoSync && file === null && !m.isDesiredSyncAltered;
+  // A list that is removed gives way to the default. Only a choice turns sync off.
+  m.hasDefaultList =
+    isUnset && (changed ? hadChoice : m.hasDefaultList || (text === known && isAutoByDefault(registry)));
+  if (m.hasDefaultList && registry !== null) text = autoList(registry, k.settings.name);
   if (text === m.desiredSyncText) return;
   m.desiredSyncText = text;
   // The value was written while this node was master, so no name in it stands for the former master.
   if (changed) m.oldMaster = null;
-  if (text !== known) note(k, turn, 'sync-wish', { wish: text });
+  if (text !== (registry?.syncWish ?? '')) note(k, turn, 'sync-wish', { wish: text });
 }

@@ -49,8 +49,11 @@ function streamsEnough(k: Keeper, { names, needed }: StandbyNames, { replication
  * The value that an operator set with ALTER SYSTEM and the worker replaced. Null = use the configuration
  * files.
  */
-export function alteredNames({ desiredSyncText, desiredSyncInFile }: Master): string | null {
-  return desiredSyncText === null || desiredSyncText === '' || desiredSyncText === desiredSyncInFile
+export function alteredNames({ desiredSyncText, desiredSyncInFile, hasDefaultList }: Master): string | null {
+  return hasDefaultList ||
+    desiredSyncText === null ||
+    desiredSyncText === '' ||
+    desiredSyncText === desiredSyncInFile
     ? null
     : desiredSyncText;
 }

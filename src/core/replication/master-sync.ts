@@ -22,6 +22,7 @@ import { keepAbsentMembers, neverCommitsAlone, noteStrictMode } from './strict-m
 import { ingestSyncChange, startSyncChange, stepSyncChange } from './sync-change.js';
 import {
   describeSync,
+  hasVotingStandby,
   isAutoList,
   isManaged,
   namesForSyncState,
@@ -258,6 +259,9 @@ function resolved(
  */
 function desiredSyncOf(k: Keeper, turn: Turn, m: Master, registry: Registry): DesiredSync | null {
   if (m.desiredSyncText === null) return null;
+  // As with auto_sync = on, sync begins when a standby votes.
+  if (m.hasDefaultList && !isManaged(registry) && !hasVotingStandby(registry))
+    return { ...noDesiredSync, text: m.desiredSyncText };
   const desiredSync = resolved(k, m, m.desiredSyncText, registry);
   if (desiredSync.kind === 'desired-sync' && !namesNobody(desiredSync)) return desiredSync;
   const kept = resolveDesiredSync(registry.syncWish, k.settings.name, m.oldMaster, registry.nodes);

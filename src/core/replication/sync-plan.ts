@@ -49,12 +49,28 @@ export function autoNeeded(registry: Registry, master: string | null): number {
 export function configuredNames(k: Keeper, file: string | null): string | null {
   const { settings, registry } = k;
   if (file !== null || settings.autoSync !== true || registry === null) return file;
-  // A node that was removed keeps its vote for a while, but `*` no longer stands for it.
-  const stays = ({ kind, name }: Voter) =>
-    kind === 'node' && registry.nodes.some((node) => node.name === name);
-  const hasStandby = registry.voters.filter(stays).length > 1;
   const isKept = neverCommitsAlone(k) && registry.syncWished > 0;
-  return hasStandby || isKept ? `ANY ${autoNeeded(registry, settings.name)} (*)` : null;
+  return hasVotingStandby(registry) || isKept ? autoList(registry, settings.name) : null;
+}
+
+export function hasVotingStandby({ voters, nodes }: Registry): boolean {
+  // A node that was removed keeps its vote for a while, but `*` no longer stands for it.
+  const stays = ({ kind, name }: Voter) => kind === 'node' && nodes.some((node) => node.name === name);
+  return voters.filter(stays).length > 1;
+}
+
+/** The list of auto_sync under this master. */
+export function autoList(registry: Registry, master: string | null): string {
+  return `ANY ${autoNeeded(registry, master)} (*)`;
+}
+
+/**
+ * Whether auto_sync counts as on where it is not set. The cluster state decides that, so that every master goes on in the
+ * same mode. add_node gives a new cluster the list of auto_sync. An asynchronous cluster of an earlier release has none.
+ */
+export function isAutoByDefault(registry: Registry): boolean {
+  const { syncWish, master } = registry;
+  return isManaged(registry) ? syncWish === autoList(registry, master) : isAutoList(syncWish);
 }
 
 /** Whether auto_sync could have made this list. */

@@ -18,7 +18,6 @@ import { validateSettingValues } from '../../settings/check.js';
 import { mayHoldSecret } from '../../settings/cluster/names.js';
 import { formatSetFile, includeLine, setFileOf } from '../../settings/cluster/set-file.js';
 import { privateFileName, recordFileName } from '../../settings/lost-lines/record.js';
-import { usualWorkerGrace } from '../../settings/settings.js';
 import { entriesOfFile, mergeEntries } from '../../settings/sources.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { editFile, fileText, findBlock, withBlock, withoutOuterLines } from './marked-block.js';
@@ -51,16 +50,6 @@ export function failoverTimeUnless(named: readonly string[]): SettingValues {
   const isChosen = named.some((name) => /^pg_keeper\.(keepalives?_|lease_ttl)/.test(name));
   return isChosen ? {} : { 'pg_keeper.keepalive_time': '1s', 'pg_keeper.keepalive_count': '5' };
 }
-
-/** Only for a new cluster: the clients of an existing one may depend on a failover T after the loss of a worker. */
-export function workerGraceUnless(named: readonly string[]): SettingValues {
-  return named.includes('pg_keeper.worker_grace') ? {} : { 'pg_keeper.worker_grace': usualWorkerGrace };
-}
-
-export const handoverSettings: SettingValues = {
-  'pg_keeper.handover_on_stop': 'on',
-  'pg_keeper.handover_on_worker_stop': 'on',
-};
 
 /** A server that no package manages keeps one log file for each day of the week. */
 export const weeklyLog: SettingValues = {

@@ -51,19 +51,17 @@ import type { Step } from '../host/plan.js';
 import {
   betterDefaults,
   failoverTimeUnless,
-  handoverSettings,
   refuseBadSettings,
   replicationLimits,
   settingsInBlock,
   socketFolder,
   weeklyLog,
   workerConninfo,
-  workerGraceUnless,
 } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
 import { portInUse } from '../host/used-port.js';
 import { managersSlot, readInheritance } from '../node/former-manager.js';
-import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
+import { type GatePlan, planGate } from '../node/gate-setting.js';
 import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
 import { planServices } from '../units/services.js';
 import { checksumsSetting, mayEnableChecksums } from './checksums.js';
@@ -131,8 +129,7 @@ export const autoSync = 'pg_keeper.auto_sync';
 
 /** What suits a worker under systemd, apart from the `named` settings. */
 export function serviceDefaults({ service }: InitOptions, named: readonly string[]): SettingValues {
-  const defaults: SettingValues = service ? { 'pg_keeper.log_format': 'text', ...handoverSettings } : {};
-  return Object.fromEntries(Object.entries(defaults).filter(([name]) => !named.includes(name)));
+  return service && !named.includes('pg_keeper.log_format') ? { 'pg_keeper.log_format': 'text' } : {};
 }
 
 export function settingsOfFlags(options: InitOptions): SettingValues {
@@ -227,7 +224,6 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
-    ...(directory === null || isAdopted ? workerGraceUnless(named) : {}),
     ...serviceDefaults(options, named),
     ...(part.wantsAutoSync && !named.includes(autoSync) ? { [autoSync]: 'on' } : {}),
     ...inherited?.settings,
@@ -273,7 +269,6 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
       ...riskWarnings(request.settings),
       ...(services?.notes ?? []),
       ...gate.notes,
-      ...(isGatePending && !restarts ? [gateAtRestartNote] : []),
     ],
     settings,
     server,

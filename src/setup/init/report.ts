@@ -4,13 +4,14 @@ import { shellWord } from '../../terminal/command-advice.js';
 import { print, printStderr } from '../../terminal/output.js';
 import { ownerFor } from '../host/owner.js';
 import { storedPassword, workerRole } from '../host/password.js';
+import { restartOwedText } from '../node/gate-setting.js';
 import type { JoinCommands } from './join-commands.js';
 import type { InitOptions, PreparedInit } from './preparation.js';
 
 const generatedForm = /^[\w-]{32}$/;
 
 export function report(
-  { server }: Pick<PreparedInit, 'server'>,
+  { server, isGatePending }: Pick<PreparedInit, 'server'> & Partial<Pick<PreparedInit, 'isGatePending'>>,
   options: InitOptions,
   commands: JoinCommands,
 ): void {
@@ -28,6 +29,7 @@ export function report(
     printStderr("Add --zone with that host's zone.");
   if (options.replicationHost !== undefined)
     printStderr("Add --replication-host with that host's own address.");
+  if (isGatePending === true) printStderr(restartOwedText);
 }
 
 function reportToPerson(dataDirectory: string, options: InitOptions, commands: JoinCommands): void {

@@ -1,11 +1,12 @@
 /** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
 
-import type { Session } from '../../cluster/connection/session.js';
+import { type Session, withSession } from '../../cluster/connection/session.js';
 import { localCause } from '../../cluster/polls/why-not-streaming.js';
 import { warnOfMissingPermit } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { holdNames } from '../../core/model/types.js';
+import { isAutoList } from '../../core/replication/sync-plan.js';
 import { readUntil } from '../../poll-until.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
@@ -18,12 +19,14 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../termina
 import { formatBytes, printJson, printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
+import { parseBoolean } from '../../text/setting-values.js';
 import { backupEnding } from '../host/marked-block.js';
 import { makeDataDirectory } from '../host/new-server.js';
 import { nodeRequestOf } from '../host/options.js';
 import { storePassword } from '../host/password.js';
 import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
 import { type HostSteps, hostSetupJson } from '../host-setup/host-plan.js';
+import { restartOwedText } from '../node/gate-setting.js';
 import { endIdleWorker } from '../node/idle-worker.js';
 import { isRunning, refuseRestartWithoutConsent, stopServer } from '../node/local-server.js';
 import {
@@ -107,7 +110,19 @@ export async function runJoin(options: HostJoinOptions): Promise<ExitCode> {
     missing.some(({ kind }) => kind !== 'extension')
   )
     printStderr('Or run this join again without --node-only, which needs no new copy.');
+  await reportOwedRestart(ready);
   return exitCodes.done;
+}
+
+/** Asks the server, because this command or an interrupted one may have restarted it. */
+export async function reportOwedRestart({ mayOweRestart, conninfo, source }: PreparedJoin): Promise<void> {
+  if (!mayOweRestart) return;
+  const sql = `select where current_setting('pg_keeper.gate_state', true) <> ''`;
+  const hasGate = await withSession(
+    withPassword(conninfo, source.password),
+    async ({ client }) => (await client.query(sql)).rows.length > 0,
+  ).catch(() => false);
+  if (!hasGate) printStderr(restartOwedText);
 }
 
 function restartReasons({ needsRestart }: PreparedJoin, { restartFor }: JoinHostPlan): readonly string[] {
@@ -310,7 +325,7 @@ const membersSql = `select jsonb_array_length(voters) as voters,
   coalesce(current_setting('pg_keeper.auto_sync', true), '') as auto, current_setting('synchronous_standby_names') as names,
   current_setting('pg_keeper.quorum', true) as quorum,
   current_setting('pg_keeper.http_listen', true) as listen,
-  (select max(seqno) = 2 from pgkeeper.node_info) as second,
+  (select max(seqno) = 2 from pgkeeper.node_info) as second, sync_wish as wish,
   to_jsonb(sync_members) as members from pgkeeper.cluster_state`;
 
 interface Members {
@@ -319,6 +334,7 @@ interface Members {
   readonly listen: string | null;
   readonly second: boolean;
   readonly auto: string;
+  readonly wish: string;
   readonly names: string;
   readonly members: readonly string[];
 }
@@ -338,8 +354,8 @@ async function untilItCounts(
     ]);
   outcome.voting = waited === 'done';
   const read = async (): Promise<Members> => (await client.query(membersSql)).rows[0] as Members;
-  const isSettled = ({ auto, names, members }: Members): boolean =>
-    !parseSetting(settingsTable.autoSync, auto) ||
+  const isSettled = ({ auto, wish, names, members }: Members): boolean =>
+    !(parseBoolean(auto) ?? isAutoList(wish)) ||
     (members.includes(name) && names !== holdNames && names.includes(name));
   const polling = { everyMs: 100, timeoutMs: outcome.voting ? syncTimeoutMs : 0 };
   const { voters, names, quorum, listen, second } = await readUntil(polling, read, isSettled);

@@ -47,7 +47,7 @@ import { isUnused } from '../host/unused-server.js';
 import { portInUse } from '../host/used-port.js';
 import { noSizing } from '../init/memory.js';
 import { readInheritance } from '../node/former-manager.js';
-import { type GatePlan, gateAtRestartNote, planGate } from '../node/gate-setting.js';
+import { type GatePlan, planGate } from '../node/gate-setting.js';
 import {
   directoryAt,
   hbaFileOf,
@@ -100,6 +100,8 @@ export interface PreparedJoin {
   /** A running standby does not listen at its address. */
   readonly needsRestart: boolean;
   readonly isGatePending: boolean;
+  /** The server ran before, and its next start loads the commit gate. */
+  readonly mayOweRestart: boolean;
   readonly forPools: GatePlan['forPools'];
   /** The directory holds a running server that nobody has used, such as the one that Debian's package creates. */
   readonly replacesUnused: boolean;
@@ -279,7 +281,6 @@ async function decide(
       ...(services?.notes ?? []),
       ...gate.notes,
       ...(isSupervised() ? [] : gate.advice),
-      ...(isGatePending ? [gateAtRestartNote] : []),
     ],
     server: { dataDirectory, binDirectory: ready.binDirectory, services, timeoutMs: request.timeoutMs },
     settings: { ...own, ...gate.settings },
@@ -287,6 +288,7 @@ async function decide(
     isRegistered: registered !== undefined,
     needsRestart,
     isGatePending,
+    mayOweRestart: gate.loads && !copies && runs,
     forPools: gate.forPools,
     replacesUnused,
     endsWorker,

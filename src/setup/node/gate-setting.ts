@@ -33,8 +33,9 @@ export interface GatePlan {
   readonly advice: readonly string[];
 }
 
-export const gateAtRestartNote =
-  'the commit gate starts with the next restart of this server; once all nodes have joined, run pgkeeper restart --pending';
+/** The last words of an adoption that has left the server running. */
+export const restartOwedText =
+  'One restart is still owed: the commit gate starts with the next restart of this server. Once all nodes have joined, run:\n  pgkeeper restart --pending';
 
 /** `lines` are those of the server's configuration files, and `given` the settings that will override them. */
 export function planGate(

@@ -8,7 +8,7 @@ import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/ex
 import { passwordInFile } from '../../terminal/given-password.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { dryRunEnd, showPlan } from '../host/plan.js';
-import { joinJson, planJoin, reportJoin } from '../join/join.js';
+import { joinJson, planJoin, reportJoin, reportOwedRestart } from '../join/join.js';
 import { prepareJoin } from '../join/preparation.js';
 import type { JoinOptions } from '../join/source.js';
 import { directoryAt, isStandby } from '../node/local-server.js';
@@ -92,6 +92,7 @@ export async function runJoinFromPatroni(
   else {
     reportJoin(ready, options, outcome);
     if (cluster !== null) printStderr([...nextLines(remaining, voters.isPaused()), ...wayBack].join('\n'));
+    await reportOwedRestart(ready);
   }
   return exitCodes.done;
 }

@@ -39,7 +39,6 @@ import {
   socketFolder,
   weeklyLog,
   workerConninfo,
-  workerGraceUnless,
   writeSettings,
 } from '../host/server-settings.js';
 import { lackingSettings } from '../init/facts.js';
@@ -197,12 +196,12 @@ function completion(
   ]);
   const better = betterDefaults(resolveDataPath(resolve(options.dataDirectory)));
   const { needed, wanted } = lackingSettings({ settings: Object.fromEntries(settings), slots: [] }, better);
-  const defaults = Object.entries({ ...better, [autoSync]: 'on' }).filter(([name]) => !named.includes(name));
+  const sync = restored.wasAsynchronous === true ? {} : { [autoSync]: 'on' };
+  const defaults = Object.entries({ ...better, ...sync }).filter(([name]) => !named.includes(name));
   const limits = restored.limits.map((limit) => ({ ...limit, copied: false }));
   const all = {
     ...Object.fromEntries(defaults),
     ...failoverTimeUnless(named),
-    ...workerGraceUnless(named),
     ...serviceDefaults(options, named),
     ...wanted,
     ...needed,

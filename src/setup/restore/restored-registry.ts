@@ -41,6 +41,8 @@ export interface RestoredRegistry {
   readonly oldNodes?: readonly OldNode[];
   /** The same nodes, with their conninfos. Those have no password. */
   readonly oldAddresses?: readonly KnownNode[];
+  /** The old cluster had standbys, and its commits were not meant to wait for them. A record of release 0.9.0 lacks this. */
+  readonly wasAsynchronous?: boolean;
   readonly hasChecksums: boolean;
   readonly notes: readonly string[];
 }
@@ -70,11 +72,12 @@ export async function resetRegistry(
   const oldReplicas: OldReplica[] = [];
   const oldNodes: (OldNode & KnownNode)[] = [];
   const lost: string[] = [];
+  const wishes: string[] = [];
   for (const name of databases)
     await withSession(conninfoOf(name), async ({ client }) => {
       if (isCopy) disconnectedServers.push(...(await disconnectForeignServers(client)));
       else foreignServers.push(...(await readForeignServers(client)));
-      const replicas = await removeMembers(client, lost, oldNodes);
+      const replicas = await removeMembers(client, lost, oldNodes, wishes);
       if (replicas !== null) found.push(name);
       oldReplicas.push(...(replicas ?? []));
     });
@@ -123,6 +126,7 @@ export async function resetRegistry(
           : { name, conninfo: withKeywords(conninfo, { password: null, sslpassword: null }) },
       ),
       notes,
+      wasAsynchronous: oldNodes.length > 1 && wishes.every((wish) => wish === ''),
       hasChecksums: settings['data_checksums']?.setting === 'on',
     };
   });
@@ -173,12 +177,13 @@ const resets: Readonly<Record<string, string>> = {
 
 /**
  * Works on the tables of every release. Returns the removed replicas, or null if this database has no registry.
- * Adds the notes on what is removed to `lost`, and the nodes to `nodes`.
+ * Adds the notes on what is removed to `lost`, the nodes to `nodes`, and the list of synchronous standbys to `wishes`.
  */
 async function removeMembers(
   client: pg.Client,
   lost: string[],
   nodes: (OldNode & KnownNode)[],
+  wishes: string[],
 ): Promise<readonly OldReplica[] | null> {
   // The owner of a database can create that schema. This superuser's session must not run its functions.
   const { rows } = await client.query<{ name: string }>(
@@ -201,6 +206,8 @@ async function removeMembers(
     : 'null';
   const nodesSql = `select name, conninfo, ${zone} as zone from pgkeeper.node_info n order by seqno`;
   nodes.push(...(await client.query<OldNode & KnownNode>(nodesSql)).rows);
+  const state = await client.query<{ sync_wish: string }>('select sync_wish from pgkeeper.cluster_state');
+  wishes.push(...state.rows.map((row) => row.sync_wish));
   const replicas = rows.some(({ name }) => name === 'replica_info')
     ? (
         await client.query<{ name: string; conninfo: string }>(

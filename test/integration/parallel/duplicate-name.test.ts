@@ -19,6 +19,8 @@ describe('a copy of a node', { concurrency: false }, () => {
   const cluster = new TestCluster(
     withDefaultGate({
       nodes: 2,
+      // The master would refuse to count a name under which two servers stream.
+      syncNames: '',
       installation,
       program,
       keepaliveTime: `${keepaliveMs}ms`,

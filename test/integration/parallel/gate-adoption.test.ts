@@ -45,7 +45,7 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
   await n1.query('alter system set shared_preload_libraries = auto_explain');
 
   cpSync(built, lib, { recursive: true });
-  assert.match(await init(), /the commit gate starts with the next restart/);
+  assert.match(await init(), /One restart is still owed.*restart --pending\s*$/s);
   assert.equal(await librariesOf(n1), '');
   assert.match(await init('--restart'), /restart the server, for .*shared_preload_libraries/);
   assert.equal(await librariesOf(n1), 'auto_explain, pg_keeper');
@@ -64,7 +64,7 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
   cpSync(built, lib, { recursive: true });
   assert.match(
     await succeeds(n2.setUp('join', '--from', from, '--password-file', passfile)),
-    /the commit gate starts with the next restart/,
+    /One restart is still owed.*restart --pending\s*$/s,
   );
   await restartServer(serverOf(n2));
   assert.equal(await librariesOf(n2), 'auto_explain, pg_keeper');

@@ -196,19 +196,18 @@ describe('lost lines of synchronous replication', { skip }, () => {
   });
 
   cluster.step(
-    "an explicit off, a reset by pgkeeper set and the removal of the user's list turn it off",
+    "an explicit off turns it off, but neither a reset by pgkeeper set nor the removal of the user's list does",
     async () => {
       await cluster.run(master, 'set', 'pg_keeper.auto_sync=off');
       await untilNeeded(0);
       await cluster.run(master, 'set', 'pg_keeper.auto_sync=on');
       await untilNeeded(1);
-      await cluster.run(master, 'set', '--reset', 'pg_keeper.auto_sync');
-      await untilNeeded(0);
-      const line = "synchronous_standby_names = 'ANY 1 (*)'\n";
+      await assertKeeps(1, () => cluster.run(master, 'set', '--reset', 'pg_keeper.auto_sync'));
+      const line = "synchronous_standby_names = 'ANY 2 (*)'\n";
       await editFiles((text) => text + line);
-      await untilNeeded(1);
+      await untilNeeded(2);
       await editFiles((text) => text.replace(line, ''));
-      await untilNeeded(0);
+      await untilNeeded(1);
       await untilWrites();
     },
   );

@@ -52,7 +52,11 @@ describe('the history of a cluster', { concurrency: false }, () => {
   let three: FailoverCluster;
 
   before(async () => {
-    three = await FailoverCluster.create({ nodes: 3, settings: { 'pg_keeper.lag_history_interval': '1s' } });
+    three = await FailoverCluster.create({
+      nodes: 3,
+      syncNames: '',
+      settings: { 'pg_keeper.lag_history_interval': '1s' },
+    });
   });
 
   after(() => three.remove());

@@ -37,6 +37,7 @@ describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
         'pg_keeper.backup_status_file': '../last-backup',
         'pg_keeper.cluster_name': 'shop',
         'pg_keeper.role_command': 'echo %v >> %d/../roles',
+        'pg_keeper.event_mode': 'warnings',
         'pg_keeper.event_command': 'echo %v "$PGKEEPER_SENTENCE" >> %d/../events',
       },
       settingsOf: Object.fromEntries(

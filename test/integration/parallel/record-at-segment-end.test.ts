@@ -8,7 +8,7 @@ import { InstalledCluster } from '../../support/installed-cluster.js';
 import { installation } from '../../support/setup-host.js';
 
 const settings = { autovacuum: 'off', logging_collector: 'off' };
-const cluster = new InstalledCluster({ nodes: 3, installation, program, settings });
+const cluster = new InstalledCluster({ nodes: 3, installation, program, syncNames: '', settings });
 const segmentBytes = 16 * 2 ** 20;
 
 before(() => cluster.create());

@@ -79,7 +79,6 @@ const blockNames = [
   'pg_keeper.node_name',
   'pg_keeper.conninfo',
   'pg_keeper.auto_sync',
-  'pg_keeper.worker_grace',
   'pg_keeper.keepalive_time',
 ];
 const block = (host: SetupHost): Row =>
@@ -160,7 +159,11 @@ const rounds: readonly Round[] = [
   {
     title: 'single lines',
     reloads: hosts,
-    rows: [line(n1, 'pg_keeper.worker_grace'), line(n2, 'pg_keeper.auto_sync'), line(n3, 'wal_log_hints')],
+    rows: [
+      line(n1, 'wal_retrieve_retry_interval'),
+      line(n2, 'pg_keeper.auto_sync'),
+      line(n3, 'wal_log_hints'),
+    ],
   },
   {
     title: 'further lines',

@@ -103,8 +103,7 @@ describe('a replaced postgresql.conf on hosts', { concurrency: false, skip }, ()
         checked.map(({ mend = '' }) => mend),
         rows.map(({ fix }) => fix),
       );
-      const names =
-        'listen_addresses wal_log_hints auto_sync keepalive_time keepalive_count worker_grace node_name';
+      const names = 'listen_addresses wal_log_hints auto_sync keepalive_time keepalive_count node_name';
       for (const { severity, message } of rows) {
         assert.equal(severity, 'problem');
         for (const name of [...names.split(' '), 'without the commit gate'])

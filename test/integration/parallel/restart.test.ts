@@ -198,7 +198,11 @@ for (const nodes of [1, 2])
     let small: FailoverCluster;
 
     before(async () => {
-      small = await FailoverCluster.create({ nodes, settings: { wal_retrieve_retry_interval: '500ms' } });
+      small = await FailoverCluster.create({
+        nodes,
+        syncNames: '',
+        settings: { wal_retrieve_retry_interval: '500ms' },
+      });
       await small.untilAllVote('n1');
     });
 

@@ -71,7 +71,7 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
   }
 
   cluster.step('backup now takes an incremental backup from any node, and so does SQL', async () => {
-    await cluster.create(3, `pg_keeper.event_command=echo %v >> ${events}`);
+    await cluster.create(3, 'pg_keeper.event_mode=warnings', `pg_keeper.event_command=echo %v >> ${events}`);
     await n1.query('create table t as select generate_series(1, 1000) as g');
     assert.match((await succeeds(cluster.run(n2, 'backup', 'now'))).out, /incremental backup on n1 is done/);
     await assert.rejects(n1.query("select pgkeeper.backup('diff')"), /must be full or incr/);

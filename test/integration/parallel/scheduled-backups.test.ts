@@ -78,6 +78,7 @@ describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, (
     const settings = [
       'archive_mode=on',
       `archive_command=while [ -e ${hold} ]; do sleep 0.2; done; ${tool} --pg1-path="$PWD" archive-push %p`,
+      'pg_keeper.event_mode=warnings',
       `pg_keeper.event_command=echo %n %v >> ${events}`,
       `pg_keeper.http_listen=${address}`,
       `pg_keeper.backup_at=${at.toISOString().slice(11, 16)}`,

@@ -137,7 +137,7 @@ describe('a smart shutdown of the master', { concurrency: false }, () => {
 
 for (const nodes of [1, 2])
   test(`new sessions write again with ${nodes} node(s) and sync off`, async (context) => {
-    const small = await FailoverCluster.create({ nodes, settings });
+    const small = await FailoverCluster.create({ nodes, syncNames: '', settings });
     context.after(() => small.remove());
     await small.untilAllVote('n1');
     const { server, worker } = small.node('n1');

@@ -45,7 +45,12 @@ function clusterWith(gated: readonly string[]) {
     three = await FailoverCluster.create({
       nodes: 3,
       syncNames: 'ANY 1 (n1, n2, n3)',
-      settings: { wal_retrieve_retry_interval: '500ms', autovacuum_naptime: '2s' },
+      // No permit stands in for the lease.
+      settings: {
+        wal_retrieve_retry_interval: '500ms',
+        autovacuum_naptime: '2s',
+        'pg_keeper.worker_grace': '0',
+      },
       gate: false,
       settingsOf: Object.fromEntries(gated.map((name) => [name, gateSettings(folder ?? '')])),
     });

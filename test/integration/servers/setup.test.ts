@@ -112,14 +112,10 @@ describe('init and join', { concurrency: false }, () => {
       [{ name: 'solo', cluster: "it's" }],
     );
     const file = join(solo.data, 'postgresql.conf');
-    const grace = "pg_keeper.worker_grace = '60s'\n";
-    assert.ok(configuration.includes(grace));
-    // The cluster of an older release does not get it, whether its server runs or not.
-    writeFileSync(file, solo.text('postgresql.conf').replace(grace, ''));
     await ends(init(solo), 0);
     await postgres('pg_ctl', 'stop', '-D', solo.data);
     await ends(init(solo), 0);
-    assert.doesNotMatch(solo.text('postgresql.conf'), /worker_grace/);
+    assert.equal(solo.text('postgresql.conf') + solo.text('pg_hba.conf'), configuration);
     const own = solo.text('postgresql.conf');
     writeFileSync(file, `${own}synchronous_standby_names = 'gone'\n`);
     await ends(solo.run(['uninstall', '-D', solo.data]), 4, /commits would hang/);

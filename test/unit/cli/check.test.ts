@@ -177,7 +177,10 @@ function reportOf(findings: readonly Finding[], ownConninfo = 'host=a'): Report 
 
 test('advice is printed with its steps, and counts as no warning', () => {
   const text = reportLines(reportOf(workerGraceFindings(clusterOf()))).join('\n');
-  assert.match(text, /^ADVICE {2}n1, n2, n3: worker_grace is 0.*^ +pgkeeper set .*^0 problems, 0 warnings/ms);
+  assert.match(
+    text,
+    /^ADVICE {2}n1, n2, n3: worker_grace cannot keep.*^ +\S.*docs\/gate\.md.*^0 problems, 0 warnings/ms,
+  );
 });
 
 const mixedFindings = [

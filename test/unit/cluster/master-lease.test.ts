@@ -68,15 +68,12 @@ function sized(length: number): Partial<Registry> {
   return { nodes, voters: nodes };
 }
 
-test('check says how to turn worker_grace on, or why it has no effect', () => {
+test('check says why worker_grace has no effect, unless it was turned off', () => {
   const none = withPermit({ state: 'none' });
   const gate = { ...none.observation?.gate, run: '1', state: 'off' } as const;
   const cases: readonly (readonly [ClusterPoll, RegExp])[] = [
     [allWith(withPermit()), /^ok n1: stays master for 1min/],
-    [
-      allWith(withPermit({ state: 'none' }, '0')),
-      /^ok worker_grace is 0.*proxy-config.*\npgkeeper set pg_keeper.worker_grace=60s/,
-    ],
+    [allWith(withPermit({ state: 'none' }, '0')), /^$/],
     [allWith({}), /^ok .*is not loaded/],
     [allWith({ observation: { gate: { state: 'open', run: '1' } } }), /^ok .*older than 0.7.0/],
     [allWith({ observation: { gate } }), /^ok .*gate is off/],

@@ -3,15 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changeProblems } from '../../../src/settings/cluster/names.js';
-import { workerGraceUnless } from '../../../src/setup/host/server-settings.js';
 import { neededByWorkers, sharedSettings } from '../../../src/setup/join/settings.js';
 
 const name = 'pg_keeper.worker_grace';
-
-test("a new cluster gets worker_grace, but the operator's choice stays", () => {
-  assert.deepEqual(workerGraceUnless(['pg_keeper.hold_time']), { [name]: '60s' });
-  assert.deepEqual(workerGraceUnless([name]), {});
-});
 
 test("even an adopted standby takes the master's value", () => {
   assert.deepEqual(neededByWorkers(sharedSettings([{ name, value: '60s', file: 'postgresql.conf' }])), {

@@ -106,12 +106,6 @@ function ownershipFindings(
       'the units are of an earlier release, so one systemctl restart of both the worker and the server can cost a failover',
       'as root on this host:\npgkeeper install-units',
     );
-  // An operator who has written "off" has chosen.
-  if (isInstalled && loaded.values.get('handover_on_stop')?.source.kind === 'default')
-    return warning(
-      'a reboot or a package upgrade of the master would cost a failover instead of a switchover',
-      'to hand over first:\npgkeeper set pg_keeper.handover_on_stop=on',
-    );
   return [];
 }
 

@@ -20,16 +20,9 @@ const defaults: Readonly<Partial<Record<SettingName, string>>> = {
   conninfo: "libpq's defaults",
 };
 
-const writtenByInit: readonly SettingName[] = [
-  'worker_grace',
-  'auto_sync',
-  'handover_on_stop',
-  'handover_on_worker_stop',
-];
-
 function pageOf(name: SettingName): string {
   if (timingSettings.includes(name)) return 'settings.md#change-the-failover-timeout';
-  return name === 'worker_grace' ? 'settings.md#turning-on-worker_grace' : 'settings.md';
+  return name === 'worker_grace' ? 'losing-a-worker.md' : 'settings.md';
 }
 
 export function settingHelp({ name, type, fallback, meaning }: Definition): string {
@@ -43,7 +36,7 @@ export function settingHelp({ name, type, fallback, meaning }: Definition): stri
     ...timeNote(meaning),
     '',
     `Value:   ${type.placeholder}`,
-    `Default: ${shown}${writtenByInit.includes(name) ? '; "pgkeeper init" turns it on for a new cluster' : ''}`,
+    `Default: ${shown}`,
     '',
     ...(nameProblem(full) === null
       ? ['To change it on every node:', `  pgkeeper set ${full}=VALUE`, '']

@@ -4,8 +4,7 @@ import { allServers } from '../../../core/links/links.js';
 import type { PermitState } from '../../../core/model/permit.js';
 import { pauseOf } from '../../../core/model/plan.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
-import { autoNeeded } from '../../../core/replication/sync-plan.js';
-import { usualWorkerGrace } from '../../../settings/settings.js';
+import { autoNeeded, isAutoByDefault } from '../../../core/replication/sync-plan.js';
 import { formatDuration } from '../../../text/duration.js';
 import { renewProxies } from '../../../text/proxy-advice.js';
 import { answeringNodes, type ClusterPoll, masterOf, settingsOfNode } from '../../polls/cluster-poll.js';
@@ -19,11 +18,6 @@ const topic = 'worker_grace';
 export const graceAdvice = condition('grace-advice', 'ok', topic, 'none', ['check']);
 
 const cannot = 'worker_grace cannot keep a master up without its lease';
-const steps = [
-  'to keep it up while its standbys confirm its WAL, first upgrade every worker to 0.7.0 or newer. ' +
-    `If clients use HAProxy, ${renewProxies}; in containers, take the proxy's files of this release; with keepalived, its keepalived.conf. Then run:`,
-  `pgkeeper set pg_keeper.worker_grace=${usualWorkerGrace}`,
-].join('\n');
 
 export function workerGraceFindings(cluster: ClusterPoll): readonly Finding[] {
   const { registry } = cluster;
@@ -34,15 +28,9 @@ export function workerGraceFindings(cluster: ClusterPoll): readonly Finding[] {
     why === null ? [] : [findingOf(graceAdvice, node, `${cannot}: ${why.text}`, why.fix)];
   const ofModules = nodes.flatMap(({ voter, poll }) => explain(voter.name, moduleObstacle(poll.observation)));
   if (obstacle !== null) return [...ofModules, ...explain(null, clusterObstacle(obstacle, registry))];
-  const isOff =
-    'worker_grace is 0, so even a healthy master is killed T after it loses its worker or its votes';
-  const ofSettings = nodes
-    .filter(({ voter, poll }) => settingsOfNode(poll, voter.name).settings?.workerGraceMs === 0)
-    // The server does not show a worker's flags and environment.
-    .filter(({ voter }) => voter.name !== registry.master || validPermit(cluster) === null)
-    .map(({ voter }) => findingOf(graceAdvice, voter.name, isOff, steps));
-  const found = [...ofModules, ...ofSettings];
-  return found.some(({ node }) => node === registry.master) ? found : [...found, ...permitFindings(cluster)];
+  return ofModules.some(({ node }) => node === registry.master)
+    ? ofModules
+    : [...ofModules, ...permitFindings(cluster)];
 }
 
 /**
@@ -58,7 +46,9 @@ export function missingPermitText(cluster: ClusterPoll, hasOwnNames: boolean): s
     return null;
   const changed = { ...registry, voters: registry.nodes };
   const wished =
-    settings.autoSync && !hasOwnNames ? autoNeeded(changed, registry.master) : registry.syncWished;
+    (settings.autoSync ?? isAutoByDefault(registry)) && !hasOwnNames
+      ? autoNeeded(changed, registry.master)
+      : registry.syncWished;
   const result = { ...changed, syncWished: wished, syncNeeded: Math.min(wished, standbys) };
   const obstacle = permitObstacle(result, quorumOf(cluster, registry.master));
   if (obstacle === null || obstacle === 'sync-off') return null;
@@ -113,6 +103,7 @@ function permitFindings(cluster: ClusterPoll): readonly Finding[] {
   const settings = master && settingsOfNode(master, name ?? '').settings;
   // A paused master needs no permit.
   if (settings === null || pauseOf(cluster.registry) !== null) return [];
+  if (settings.workerGraceMs === 0 && validPermit(cluster) === null) return [];
   if (lacksWatcher(master?.observation.gate?.permit)) {
     const fix =
       "if max_worker_processes is exhausted, raise it with pgkeeper set, and run: pgkeeper restart --pending. The server's log has any other cause";
@@ -121,7 +112,7 @@ function permitFindings(cluster: ClusterPoll): readonly Finding[] {
   const permit = validPermit(cluster);
   if (permit === null) {
     const fix =
-      'if this lasts, see that its worker is of 0.7.0 or newer, and that no flag or variable overrides worker_grace';
+      'if this lasts, see that its worker is of this release, and that no flag or variable overrides worker_grace';
     return [findingOf(graceAdvice, name, `${cannot} yet: its worker has given no permit`, fix)];
   }
   const limit = formatDuration(permit.graceMs);

@@ -5,11 +5,11 @@ import type { Registry } from '../../../core/model/types.js';
 import { neededForMinority, resolveDesiredSync } from '../../../core/replication/sync-plan.js';
 import { counted } from '../../../terminal/output.js';
 import { shellWord } from '../../../text/shell-word.js';
-import { answerOf, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
+import { answerOf, type ClusterPoll, settingsOfNode, syncOf } from '../../polls/cluster-poll.js';
 import { syncSetOf } from '../../polls/sync-set.js';
 import { nodeNamesOf } from '../../polls/zones.js';
 import type { Advice } from '../finding.js';
-import { about, condition, type Finding, findingOf } from '../finding.js';
+import { about, condition, type Finding, findingOf, problemOf } from '../finding.js';
 import { heldCommitsOf } from './held-commits.js';
 import { slowCommitFindings, waitingSince } from './slow-commits.js';
 import { weakenedSyncFindings } from './weakened-sync.js';
@@ -45,15 +45,24 @@ function syncSetFindings(cluster: ClusterPoll, isWeakened: boolean): readonly Fi
   if (tooFew !== null) return [findingOf(tooFewStandbys, null, tooFew.text, tooFew.fix)];
   if (isWeakened) return [];
   if (!isLeftOff(cluster)) return minorityFindings(registry);
-  return [
-    about(
-      'warning',
-      null,
-      'sync',
-      'synchronous replication is off: a failover loses the commits that the master had not yet sent',
-      `unless that is intended, ${setNames(anyOfAll(registry))}`,
-    ),
+  const text =
+    'synchronous replication is off: a failover loses the commits that the master had not yet sent';
+  if (!isUnchosen(cluster))
+    return [about('warning', null, 'sync', text, `unless that is intended, ${setNames(anyOfAll(registry))}`)];
+  const fix = [
+    'nobody has chosen that. Run the first command to make each commit wait for a standby, or the second to accept the loss:',
+    'pgkeeper set pg_keeper.auto_sync=on',
+    'pgkeeper set pg_keeper.auto_sync=off',
   ];
+  return [problemOf('none', null, 'sync', text, fix.join('\n'))];
+}
+
+/** Asynchronous replication was the default before release 0.10.0, and an upgrade does not end it. */
+function isUnchosen(cluster: ClusterPoll): boolean {
+  const { master, syncWish } = cluster.registry;
+  const poll = answerOf(cluster, master);
+  if (master === null || poll === null || syncWish !== '' || poll.configuredNames === '') return false;
+  return settingsOfNode(poll, master).settings?.autoSync === null;
 }
 
 function minorityFindings(registry: Registry): readonly Finding[] {

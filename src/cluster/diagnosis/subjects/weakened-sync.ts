@@ -1,7 +1,7 @@
 /** Finds synchronous replication that is weaker than the cluster was told to keep it. Pure. */
 
 import { asksEnough } from '../../../core/replication/altered-names.js';
-import { autoNeeded, resolveDesiredSync } from '../../../core/replication/sync-plan.js';
+import { autoList, resolveDesiredSync } from '../../../core/replication/sync-plan.js';
 import { counted } from '../../../terminal/output.js';
 import { shellWord } from '../../../text/shell-word.js';
 import { answerOf, type ClusterPoll, settingsOfNode } from '../../polls/cluster-poll.js';
@@ -61,7 +61,7 @@ function configuredSync({ registry }: ClusterPoll, master: string, poll: Answere
   const { configuredNames } = poll;
   if (configuredNames === undefined) return null;
   const isAuto = configuredNames === null && settingsOfNode(poll, master).settings?.autoSync === true;
-  const text = isAuto ? `ANY ${autoNeeded(registry, master)} (*)` : (configuredNames ?? '');
+  const text = isAuto ? autoList(registry, master) : (configuredNames ?? '');
   const desired = resolveDesiredSync(text, master, null, registry.nodes);
   const votes = (name: string): boolean => registry.voters.some((voter) => voter.name === name);
   if (desired.kind !== 'desired-sync' || !desired.members.some(votes)) return null;

@@ -105,7 +105,7 @@ export const lostSettings: readonly Scenario[] = [
   },
   {
     name: 'I38 an operator sets a list by ALTER SYSTEM, and resets it later',
-    why: "removing the operator's own list turns sync off",
+    why: "with auto_sync = off, removing the operator's own list turns sync off",
     setting: { nodes: 3, names: '', gate: true },
     script(stage) {
       stage.run(5000);
@@ -113,6 +113,25 @@ export const lostSettings: readonly Scenario[] = [
       expectSync(stage, 1);
       alterStandbyNames(stage, null);
       expectSync(stage, 0);
+    },
+  },
+  {
+    name: "I38 without a value of auto_sync, an operator's list outlasts a failover, and its removal leaves sync on",
+    why: 'the default yields to every choice, and only a choice turns sync off',
+    setting: { nodes: 3, names: '', gate: true, settings: { autoSync: undefined } },
+    script(stage) {
+      expectSync(stage, 0);
+      alterStandbyNames(stage, 'ANY 2 (*)');
+      expectSync(stage, 2);
+      alterStandbyNames(stage, null);
+      expectSync(stage, 1);
+      alterStandbyNames(stage, 'ANY 2 (*)');
+      expectSync(stage, 2);
+      stage.powerOff('n1');
+      const master = stage.untilAnyMaster(['n2', 'n3']);
+      stage.boot('n1');
+      stage.until('n1 is a member', () => stage.row(master).syncNeeded === 2);
+      expectSync(stage, 2, master);
     },
   },
   {
