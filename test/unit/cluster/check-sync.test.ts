@@ -34,9 +34,13 @@ test('an empty synchronous set is a problem', () => {
 
 const off = { syncWish: '', syncWished: 0, syncNeeded: 0, syncMembers: [] };
 
-test('asynchronous replication is only a warning, with the line that turns sync on', () => {
+const chosen = { n1: { poll: { keeperSettings: { auto_sync: 'off' } } } };
+
+test('asynchronous replication is a problem until somebody has chosen it, and then a warning', () => {
+  assert.match(found(off), /^problem: .* is off: .*\npgkeeper set pg_keeper.auto_sync=on\n.*auto_sync=off$/);
+  assert.match(found(off, { n1: { poll: { configuredNames: '' } } }), /^warning: /);
   assert.match(
-    found(off),
+    found(off, chosen),
     /^warning: .* is off: .*pgkeeper set 'synchronous_standby_names=ANY 1 \(n1, n2, n3\)'/,
   );
 });
@@ -51,7 +55,7 @@ test('the number of synchronous standbys must cover the largest minority, and th
   const line = /pgkeeper set 'synchronous_standby_names=ANY 2 \(n1, n2, n3, n4, "N'\\''5"\)'/;
   assert.match(found(five), /^warning: .*the master and 1 synchronous standby are lost.* 3 of 5 voters/);
   assert.match(found(five), line);
-  assert.match(found({ ...five, ...off }), line);
+  assert.match(found({ ...five, ...off }, chosen), line);
   assert.equal(found({ ...five, syncNeeded: 2, syncWished: 2 }), '');
   assert.equal(found({ ...five, voters: voters.slice(0, 4) }), '', 'four voters survive one loss only');
 });

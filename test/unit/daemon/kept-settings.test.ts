@@ -19,7 +19,7 @@ test('auto_sync stays on without its line, until a line says something else', ()
   assert.equal(inForce(kept, 'auto_sync', line('auto_sync', 'off', 'pgkeeper.set.conf')), 'off');
   assert.equal(inForce(kept, 'auto_sync'), 'on');
   assert.equal(inForce(kept, 'auto_sync', line('auto_sync', 'off')), 'off');
-  assert.equal(inForce(kept, 'auto_sync'), 'off');
+  assert.equal(inForce(kept, 'auto_sync'), undefined);
 });
 
 test('a value of pgkeeper set stays without its file, until it is reset or overridden', () => {
