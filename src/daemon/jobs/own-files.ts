@@ -99,11 +99,14 @@ export class OwnFiles {
       this.#givenNames.includes(name),
     );
     await disk.updateFile(this.#pathOf(recordFileName), formatRecord(record));
-    const names = lostLinesOf({ running, files, record }, nodeName)?.lines.map(({ name }) => name) ?? [];
+    const lost = lostLinesOf({ running, files, record }, nodeName);
+    const names = lost?.lines.map(({ name }) => name) ?? [];
     const text = `the server's configuration files have lost ${names.join(', ')}; pgkeeper check shows the lines to put back`;
-    warnings.warn('lost settings', names.length > 0 ? text : '');
-    if (this.#hasLostLines === names.length > 0) return;
-    this.#hasLostLines = names.length > 0;
+    const ofGate =
+      lost === null ? '' : "the server's next start would be without the commit gate; run pgkeeper check";
+    warnings.warn('lost settings', names.length > 0 ? text : ofGate);
+    if (this.#hasLostLines === (lost !== null)) return;
+    this.#hasLostLines = lost !== null;
     onChange();
   }
 

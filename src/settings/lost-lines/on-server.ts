@@ -28,6 +28,8 @@ export interface LostLines {
   readonly lacksBlock: boolean;
   /** The commit gate is on, and the next start would be without it. */
   readonly losesGate: boolean;
+  /** The line that gives the next start its libraries. */
+  readonly preloadLine: FileEntry | undefined;
 }
 
 interface Running {
@@ -118,6 +120,7 @@ export function lostLinesOf({ running, files, record }: ServerLines, nodeName: s
     isReplaced,
     lacksBlock: isReplaced && record?.hadBlock === true,
     losesGate,
+    preloadLine: files.entries.findLast(({ name }) => name === preloadSetting),
   };
 }
 

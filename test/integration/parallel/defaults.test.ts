@@ -1,12 +1,16 @@
 /** A cluster that is made with add_node, and with no setting about replication, is as safe as one from init. */
 import assert from 'node:assert/strict';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
+import { gateFolder } from '../../support/gate-module.js';
 import { ReleasedProgram } from '../../support/released-program.js';
+import { installation } from '../../support/setup-host.js';
 
 /** The master's worker reads the configuration files every 5 s. */
 const readOfFilesMs = 6000;
@@ -54,6 +58,39 @@ describe('a new cluster from add_node', { concurrency: false }, () => {
     await three.untilAllVote(master.name);
     await untilSync(master, '1 of ANY 1 (*)');
   });
+
+  if (gateFolder(installation) !== null)
+    step('does not lose the commit gate to a later line, an include or ALTER SYSTEM', async () => {
+      const master = await three.master();
+      const { name, server } = three.cluster.nodes.find((node) => node !== master) ?? assert.fail();
+      const file = join(server.dataDirectory, 'postgresql.conf');
+      const line = "shared_preload_libraries = 'auto_explain'\n";
+      writeFileSync(join(server.dataDirectory, 'more.conf'), line, { mode: 0o644 });
+      for (const edit of [
+        () => appendFileSync(file, line),
+        () => appendFileSync(file, "include 'more.conf'\n"),
+        () => server.query('alter system set shared_preload_libraries = auto_explain'),
+      ]) {
+        await edit();
+        const check = await run(master, 'check');
+        assert.match(check.out, new RegExp(`^PROBLEM +${name}.*lacks pg_keeper`, 'm'));
+        assert.equal(check.code, 1);
+        const restart = await run(master, 'restart');
+        assert.match(restart.err, new RegExp(`${name} would start without the commit gate`));
+        assert.equal(restart.code, 4);
+        const advised =
+          /pgkeeper set '(shared_preload_libraries=.*)'/.exec(check.out)?.[1] ?? assert.fail(check.out);
+        assert.equal(advised, 'shared_preload_libraries=auto_explain, pg_keeper');
+        assert.equal((await run(master, 'set', advised)).code, 0);
+        assert.equal((await run(master, 'restart', name, '--dry-run')).code, 0);
+      }
+      assert.equal((await run(master, 'set', 'pg_keeper.gate=off', 'shared_preload_libraries=')).code, 0);
+      assert.equal((await run(master, 'restart', name, '--dry-run')).code, 0);
+      assert.equal(
+        (await run(master, 'set', 'pg_keeper.gate=on', 'shared_preload_libraries=pg_keeper')).code,
+        0,
+      );
+    });
 
   step('waits for two standbys once it has five nodes, and for one when they have left', async () => {
     await three.writer.stop();

@@ -285,7 +285,7 @@ describe('lasting faults', { concurrency: false, skip }, () => {
       name: 'a standby would not start again',
       code: 'failed-check',
       message: /^n2: .*no_such_library/,
-      apply: setting(n2, 'shared_preload_libraries', 'no_such_library'),
+      apply: setting(n2, 'shared_preload_libraries', 'no_such_library, pg_keeper'),
     },
     {
       name: "logrotate has taken a standby's log from the server's user",

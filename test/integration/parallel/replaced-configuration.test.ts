@@ -140,16 +140,21 @@ describe('a replaced postgresql.conf on hosts', { concurrency: false, skip }, ()
     await until('the worker has a new record', () => existsSync(recordOf(n2)));
   });
 
-  cluster.step('a gate that is taken out of the list goes with the next restart', async () => {
-    const list = "shared_preload_libraries = 'pg_keeper'";
-    writeFileSync(configOf(n3), n3.text('postgresql.conf').replace(list, "shared_preload_libraries = ''"));
+  cluster.step('a gate that is taken out of the list is a problem, and restart refuses', async () => {
+    const [whole, list] = [n3.text('postgresql.conf'), "shared_preload_libraries = 'pg_keeper'"];
+    writeFileSync(configOf(n3), whole.replace(list, "shared_preload_libraries = ''"));
     await n3.pgCtl('reload');
-    await until('the advice says so', async () =>
-      (await findings()).some(({ fix }) => /^a restart removes the commit gate; if you want that/.test(fix)),
+    await until('a finding says so', async () =>
+      (await findings()).some(({ message }) =>
+        /^n3 lacks pg_keeper in shared_preload_libraries/.test(message),
+      ),
     );
-    const { err } = await succeeds(run('restart', '--pending'));
-    assert.match(err, /warning: n3: its next start would be without the commit gate/);
-    assert.deepEqual(await n3.query(gateStateSql), [{ state: null }]);
+    const { code, err } = await run('restart', '--pending');
+    assert.match(err, /n3 would start without the commit gate/);
+    assert.equal(code, 4);
+    assert.notDeepEqual(await n3.query(gateStateSql), [{ state: null }]);
+    writeFileSync(configOf(n3), whole);
+    await n3.pgCtl('reload');
   });
 
   cluster.step('with the gate off, restart accepts a file without it', async () => {

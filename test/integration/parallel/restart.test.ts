@@ -70,14 +70,17 @@ describe('the restart of three nodes', { concurrency: false }, () => {
     assert.equal(broken.code, 4);
     await n3.server.changeSettings({ shared_buffers: '16MB' });
 
-    await n1.server.changeSettings({ shared_preload_libraries: 'removed_module' });
+    const [libraries = ''] = await valuesOn([n1], `current_setting('shared_preload_libraries')`);
+    await n1.server.changeSettings({
+      shared_preload_libraries: ['removed_module', libraries].filter(Boolean).join(),
+    });
     await three.cluster.node('n2').server.changeSettings({ ssl: 'on', ssl_cert_file: 'removed.crt' });
     const lacking = await run(n1, 'restart');
     assert.match(lacking.err, /n1 refuses: .*"removed_module"/);
     assert.match(lacking.err, /n2 refuses: .*removed\.crt/);
     assert.equal(lacking.code, 4);
     assert.match((await run(n1, 'check')).out, /would not start again:[^!]*removed_module/);
-    await n1.server.changeSettings({ shared_preload_libraries: '' });
+    await n1.server.changeSettings({ shared_preload_libraries: String(libraries) });
     await three.cluster.node('n2').server.changeSettings({ ssl: 'off' });
 
     const dryRun = await run(n3, 'restart', '--dry-run');

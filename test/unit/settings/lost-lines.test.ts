@@ -70,16 +70,25 @@ const cases: readonly (readonly [string, ServerFiles, lost: readonly string[], i
     filesOf(own + without('pg_keeper.worker_grace'), { 'pgkeeper.set.conf': 'pg_keeper.worker_grace = 0' }),
     [],
   ],
-  ['the gate is taken out of the list', filesOf(own + block.replace(', pg_keeper', '')), []],
+  ['the gate is taken out of the list', filesOf(own + block.replace(', pg_keeper', '')), [], true],
+  ['a later line lacks the gate', filesOf(`${own + block}\nshared_preload_libraries = 'a'`), [], true],
+  [
+    'an included file lacks the gate',
+    filesOf(own + block, { 'conf.d/a.conf': "shared_preload_libraries = 'a'" }),
+    [],
+    true,
+  ],
   [
     'only the list is removed',
     filesOf(own + without('shared_preload_libraries')),
     ['shared_preload_libraries'],
+    true,
   ],
   [
     'ALTER SYSTEM has taken the gate out',
     filesOf(own + block, { 'postgresql.auto.conf': "shared_preload_libraries = ''" }),
     [],
+    true,
   ],
   [
     'the file is replaced, and the gate is off',

@@ -16,7 +16,7 @@ export function gateLibraryFindings(node: string, dataDirectory: string): readon
       'commit gate',
       'shared_preload_libraries names pg_keeper, but pg_keeper.so is not installed: the server would not start again',
       [
-        'take pg_keeper out of that list, or install the module, as root:',
+        'turn pg_keeper.gate off and take pg_keeper out of that list, or install the module, as root:',
         ...gateBuildCommands(binDirectory),
       ].join('\n'),
     ),

@@ -1,13 +1,14 @@
 /** Lines that a server's configuration files have lost. Pure. */
 
 import { settingLine } from '../../../process/configuration-change.js';
-import { loadsGate, preloadSetting } from '../../../process/gate-library.js';
+import { loadsGate, preloadSetting, withGate } from '../../../process/gate-library.js';
 import { mayHoldSecret } from '../../../settings/cluster/names.js';
 import type { LostLines } from '../../../settings/lost-lines/on-server.js';
 import { nodeNameSetting, privateFileName, type RecordedLine } from '../../../settings/lost-lines/record.js';
+import { gateSetting } from '../../../settings/sources.js';
 import { shellWord } from '../../../text/shell-word.js';
 import { answered, type ClusterPoll } from '../../polls/cluster-poll.js';
-import { condition, type Finding, nodeFinding, type View } from '../finding.js';
+import { type Advice, condition, type Finding, nodeFinding, type View } from '../finding.js';
 
 export const lostLinesCode = 'lost-settings';
 export const withoutGateText = 'its next start would be without the commit gate';
@@ -26,12 +27,33 @@ export function linesToPutBack({ lines, recordFile, lacksBlock }: LostLines): re
   return lacksBlock ? ['# BEGIN pgkeeper', ...new Set(texts), '# END pgkeeper'] : texts;
 }
 
+/** Null unless the next start lacks the gate, and would also lack it with the lost lines put back. */
+export function overriddenGate({ losesGate, lines, preloadLine }: LostLines): Advice | null {
+  if (!losesGate || lines.some(({ name }) => name === preloadSetting)) return null;
+  const place = preloadLine === undefined ? '' : ` in ${preloadLine.path}, line ${preloadLine.line}`;
+  const list = shellWord(`${preloadSetting}=${withGate(preloadLine?.value ?? '')}`);
+  return {
+    text: `lacks pg_keeper in ${preloadSetting}${place}`,
+    fix: `to do without the gate, run pgkeeper set ${gateSetting}=off. To keep it, run:\npgkeeper set ${list}`,
+  };
+}
+
 export function lostLinesFindings(node: string, lost: LostLines | null, view: View): readonly Finding[] {
-  if (lost === null || lost.lines.length === 0) return [];
+  if (lost === null) return [];
+  const gate = overriddenGate(lost);
+  const kind = condition(lostLinesCode, 'problem', 'commit gate', 'none', [view]);
+  return [
+    ...(gate === null ? [] : [nodeFinding(kind, node, `${gate.text}; ${withoutGateText}`, gate.fix)]),
+    ...removedLines(node, { ...lost, losesGate: lost.losesGate && gate === null }, view),
+  ];
+}
+
+function removedLines(node: string, lost: LostLines, view: View): readonly Finding[] {
+  if (lost.lines.length === 0) return [];
   const { lines, configFile, recordFile, losesGate, isReplaced } = lost;
   const names = lines.map(({ name }) => name);
   const lacksGate = lines.some(({ name, value }) => name === preloadSetting && loadsGate(value));
-  const isProblem = (isReplaced && lacksGate) || lines.some(isVital);
+  const isProblem = losesGate || (isReplaced && lacksGate) || lines.some(isVital);
   const kind = condition(lostLinesCode, isProblem ? 'problem' : 'warning', 'lost settings', 'none', [view]);
   const effect = losesGate ? `; ${withoutGateText}` : '';
   const fix = [

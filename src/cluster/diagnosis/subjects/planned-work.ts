@@ -30,7 +30,7 @@ function restartAdvice({ lostLines: lost, logins }: Answered): string {
   const effect = lost?.losesGate === true ? 'the commit gate' : 'the lost settings';
   if (!lost) return 'run pgkeeper restart --pending';
   return lost.lines.length === 0
-    ? 'a restart removes the commit gate; if you want that, run pgkeeper restart --pending'
+    ? 'a restart removes the commit gate; first run pgkeeper check'
     : `a restart removes ${effect}; first put back the lines that pgkeeper check shows`;
 }
 
