@@ -230,7 +230,7 @@ export const settingsTable = {
     'host_setup',
     hostSetup,
     '',
-    "what join sets up on each new host: pool, backups, or both; with pool, the workers keep their hosts' proxies current",
+    "what join sets up on each new host: pool, backups, or both; pool includes the cluster's backups, and the workers keep their hosts' proxies current",
   ),
   pgbouncer: setting(
     'pgbouncer',

@@ -10,7 +10,8 @@ import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { type HostPart, hostSetupSetting, parseHostSetup } from '../../settings/host-setup.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { isSupervised } from '../../terminal/supervisor.js';
-import { settingNames } from '../backup/settings.js';
+import { originOf } from '../backup/config-text.js';
+import { archives, settingNames } from '../backup/settings.js';
 import type { SettingValues } from '../host/options.js';
 import { withSuperuser } from '../host/superuser.js';
 import type { FurtherBackups, SecretFlags } from '../host-setup/further-backups.js';
@@ -18,6 +19,7 @@ import { type FurtherHost, nodeOnly, planFurtherHost } from '../host-setup/furth
 import { hasArchiver } from '../host-setup/host-plan.js';
 import { isRunning, startNotes } from '../node/local-server.js';
 import { isJoining } from './joining-mark.js';
+import { masterBackupFile } from './missing-setup.js';
 import type { PreparedJoin } from './preparation.js';
 import { lastValues, sharedSettings } from './settings.js';
 import { type JoinOptions, withPassword } from './source.js';
@@ -41,10 +43,20 @@ export function askedParts({ source, replica, server }: PreparedJoin): readonly 
   return parseHostSetup(lastValues(source.settings)[hostSetupSetting] ?? '').parts;
 }
 
+/** A cluster that sets up its hosts gives them its backups too, whether or not the setting names them. */
+async function partsOf(ready: PreparedJoin): Promise<readonly HostPart[]> {
+  const asked = askedParts(ready);
+  if (asked.length === 0 || asked.includes('backups')) return asked;
+  const hasBackups =
+    archives({ settings: lastValues(ready.source.settings) }) &&
+    originOf(await masterBackupFile(ready)) !== 'unused';
+  return hasBackups ? [...asked, 'backups'] : asked;
+}
+
 /** Changes nothing. */
 export async function planJoinHost(ready: PreparedJoin, options: HostJoinOptions): Promise<JoinHostPlan> {
   if (options.nodeOnly === true) return onlyNode;
-  const parts = askedParts(ready);
+  const parts = await partsOf(ready);
   if (!parts.includes('backups') && (options.secretsFile ?? options.s3CaFile) !== undefined)
     throw wrongUsage('--secrets-file and --s3-ca-file are for the backups, and this join sets up none', [
       `It does so for a node, if ${hostSetupSetting} names backups. Otherwise leave them out.`,

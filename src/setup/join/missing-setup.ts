@@ -105,17 +105,22 @@ async function missingPool({ source, replica }: PreparedJoin): Promise<readonly 
   return [{ kind: 'pool', text: 'a connection pool', command: 'pgkeeper proxy-config --pooler --install' }];
 }
 
+/** The text of pgBackRest's file on the master. Null also if the role may not read it. */
+export function masterBackupFile({ source }: PreparedJoin): Promise<string | null> {
+  return withSession(source.session.conninfo, async ({ client }) => {
+    const [row] = await queryRows<{ path: string }>(client, "select current_setting('config_file') as path");
+    return (await readNodeConfig(client, row?.path ?? '')).text;
+  }).catch(() => null);
+}
+
 async function missingBackups(ready: PreparedJoin): Promise<readonly Missing[]> {
   const { source, server, configFile, owner, replica } = ready;
   if (replica !== null || !archives({ settings: lastValues(source.settings) }) || hasOwnSetup(ready))
     return [];
   const { text } = readHostConfig(configFile, owner);
   const own = originOf(text) === 'unused' ? null : parseConfig(text ?? '');
-  // The role may lack the right to read the master's file. The line then has a placeholder.
-  const masterText = await withSession(source.session.conninfo, async ({ client }) => {
-    const [row] = await queryRows<{ path: string }>(client, "select current_setting('config_file') as path");
-    return (await readNodeConfig(client, row?.path ?? '')).text;
-  }).catch(() => null);
+  // Without the master's file, the line has a placeholder.
+  const masterText = await masterBackupFile(ready);
   const master = originOf(masterText) === 'unused' ? null : parseConfig(masterText ?? '');
   if (master !== null && !master.repository.startsWith('/') && originOf(masterText) !== 'ours')
     return [{ kind: 'backup', text: `pgBackRest's file: copy that of ${source.master.name}`, command: null }];

@@ -310,7 +310,7 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
   });
 
   cluster.step('a pool that this host cannot get stops join before any change', async () => {
-    await succeeds(cluster.run(n4, 'set', 'pg_keeper.host_setup=pool, backups'));
+    await succeeds(cluster.run(n4, 'set', 'pg_keeper.host_setup=pool'));
     await n3.switchOff();
     for (const path of [n3.data, etc(n3)]) rmSync(path, { recursive: true });
     await installPackages(cluster, n3);
@@ -324,6 +324,12 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
       joins(n3, '--from', `127.0.0.1:${cluster.portOf(n4)}`, ...withoutModule),
       4,
       /a pool needs the module.*--node-only/s,
+    );
+    // The backups count although the setting has lost that word: without them, this flag would be refused first.
+    await fails(
+      joins(n3, '--from', `127.0.0.1:${cluster.portOf(n4)}`, '--s3-ca-file', pages),
+      4,
+      /the pool needs/,
     );
     assert.ok(isUntouched(n3));
   });

@@ -118,6 +118,7 @@ describe('managed proxies', {
     local.worker.start();
     await cluster.untilSettled('n1');
     await master.server.query(`create role app login password 'app'`);
+    await cluster.run(master, 'set', 'pg_keeper.host_setup=off');
     const flags = Object.entries(ports).map(([name, port]) => `--${name}-port=${port}`);
     await run(0, ['proxy-config', '--install', '--pooler', ...flags], master);
   });

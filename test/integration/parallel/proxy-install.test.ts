@@ -91,6 +91,8 @@ describe('proxy-config --install', {
     await cluster.create();
     master = cluster.node('n1');
     await master.server.query(`create role app login password 'app'`);
+    // These steps are about manual proxies.
+    await cluster.run(master, 'set', 'pg_keeper.host_setup=off');
   });
 
   after(async () => {
@@ -318,6 +320,17 @@ describe('proxy-config --install', {
   cluster.step('a run without the pool says how to set it up or retire it', async () => {
     const { warnings } = await install(['--no-pooler', '--dry-run']);
     assert.match(warnings.join(), new RegExp(`add --pooler.*--remove-pool \\S+:${ports.pool} && systemctl`));
+  });
+
+  cluster.step("the cluster's first pool adds itself to host_setup", async () => {
+    await cluster.run(master, 'set', '--reset', 'pg_keeper.host_setup');
+    await cluster.run(master, 'set', '--reset', 'pg_keeper.pgbouncer');
+    const { changes } = await install(['--pooler', '--restart']);
+    assert.match(changes.join('\n'), /for the worker.*set pg_keeper.host_setup = 'pool'.*register the pool/s);
+    assert.deepEqual(await master.server.query(`select current_setting('pg_keeper.host_setup') as parts`), [
+      { parts: 'pool' },
+    ]);
+    await assertOnMaster(await connect(ports.pool));
   });
 
   cluster.step('uninstall names the services, and leaves them running', async () => {

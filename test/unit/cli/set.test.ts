@@ -186,13 +186,13 @@ test('check does not print a differing value that has a password', () => {
   assert.doesNotMatch(JSON.stringify(found), /secret/);
 });
 
-test('adding one part to host_setup warns if the other part is dropped', () => {
+test('adding the backups to host_setup warns if the pool is dropped', () => {
   const warnings = (value: string | null, current: string) =>
     droppedHostPartWarnings({ 'pg_keeper.host_setup': value }, current);
-  assert.match(warnings('pool', 'backups').join(), /no longer has "backups".*host_setup='pool, backups'$/);
   assert.match(warnings('backups', 'pool').join(), /no longer has "pool"/);
   for (const [value, current] of [
     ['pool', ''],
+    ['pool', 'backups'],
     ['pool, backups', 'backups'],
     ['pool', 'pool, backups'],
     [null, 'pool'],

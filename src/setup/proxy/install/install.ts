@@ -6,6 +6,7 @@ import { renewPoolSessions } from '../../../postgres/upkeep/between-logins.js';
 import { lookUpAccount } from '../../../process/accounts.js';
 import { replaceFile } from '../../../process/files/durable.js';
 import { managedProxyFolder } from '../../../process/systemd/proxy-units.js';
+import { hostSetupSetting } from '../../../settings/host-setup.js';
 import { askYesNo } from '../../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
@@ -56,16 +57,17 @@ export interface InstallPlan {
   readonly timeoutMs: number;
 }
 
-/** Changes nothing. */
+/** Changes nothing. `init` and `join` have settled pg_keeper.host_setup before. */
 export async function planInstall(
   options: ProxyOptions,
   isGiven: (name: string) => boolean,
   access: ClusterAccess,
+  mayChangeHostSetup = false,
 ): Promise<InstallPlan> {
   // PgBouncer's user must be able to enter the new folders.
   process.umask(0o022);
-  const prepared = await prepare(options, isGiven, access);
-  const { request, found, files, otherPools } = prepared;
+  const prepared = await prepare(options, isGiven, access, mayChangeHostSetup);
+  const { request, found, files, otherPools, newHostSetup } = prepared;
   const progress: Progress = { applied: [], open: [], manual: manualNeedsOf(request, found) };
   const stepOf = ({ text, make }: Need): InstallStep => ({
     text,
@@ -84,10 +86,14 @@ export async function planInstall(
       make: async (changes) => void (await changes.unregister(place)),
     }),
   );
+  const hostSetup: Need = {
+    text: `set ${hostSetupSetting} = '${newHostSetup}', so that the workers keep the proxies current, and each new host gets a pool`,
+    make: (changes) => changes.set(hostSetupSetting, newHostSetup),
+  };
   const steps = [
     ...preparationsOf(request, found, files).map(stepOf),
     ...hostSteps(prepared, access),
-    ...[...removals, ...registration].map(stepOf),
+    ...[...(newHostSetup === null ? [] : [hostSetup]), ...removals, ...registration].map(stepOf),
   ];
   return {
     prepared,
@@ -120,7 +126,7 @@ export async function runInstall(
   options: ProxyOptions,
   isGiven: (name: string) => boolean,
 ): Promise<ExitCode> {
-  const plan = await planInstall(options, isGiven, clusterAccessOf(options));
+  const plan = await planInstall(options, isGiven, clusterAccessOf(options), true);
   const { prepared, steps, progress, interruption } = plan;
   const { request, found, files } = prepared;
   const isDryRun = options.dryRun === true;

@@ -20,7 +20,7 @@ import {
 import type { Endpoint } from '../../../proxy/haproxy-cfg.js';
 import { controlSocket, savedFileName, workerFiles } from '../../../proxy/managed.js';
 import { passwordInUserlist } from '../../../proxy/pgbouncer-ini.js';
-import { hostSetupSetting, parseHostSetup } from '../../../settings/host-setup.js';
+import { formatHostSetup, hostSetupSetting, parseHostSetup } from '../../../settings/host-setup.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { isRoot } from '../../host/owner.js';
 import { consoleAt } from '../changes.js';
@@ -86,6 +86,8 @@ export interface Prepared {
   readonly directClients: number;
   /** Null for manual proxies. */
   readonly manager: Manager | null;
+  /** The value of pg_keeper.host_setup that the cluster's first pool needs. Null if it stays. */
+  readonly newHostSetup: string | null;
   readonly pool: PoolProgram | null;
   readonly otherPools: OtherPools;
   /** The files that are not in place yet, in the order of writing. */
@@ -95,10 +97,10 @@ export interface Prepared {
   readonly warnings: readonly string[];
 }
 
-interface Cluster extends Pick<Prepared, 'request' | 'found' | 'master' | 'host'> {
+interface Cluster extends Pick<Prepared, 'request' | 'found' | 'master' | 'host' | 'newHostSetup'> {
   readonly saved: Saved;
   readonly followsNode: boolean;
-  /** The nodes on this host. Null unless pg_keeper.host_setup asks for managed proxies. */
+  /** The nodes on this host. Null unless pg_keeper.host_setup asks for managed proxies, or is about to. */
   readonly managingNodes: readonly string[] | null;
 }
 
@@ -113,6 +115,7 @@ export async function prepare(
   given: ProxyOptions,
   isGiven: (name: string) => boolean,
   access: ClusterAccess,
+  mayChangeHostSetup: boolean,
 ): Promise<Prepared> {
   const installedFolder = installedProxyFolder();
   const options = { ...given, out: given.out ?? installedFolder };
@@ -134,9 +137,14 @@ export async function prepare(
       const host = await listenAddressOf(request.bind, own);
       const master = await findMasterLogin(session, poll);
       const found = await inspectCluster(session, poll, request);
-      const { parts } = parseHostSetup(await settingOn(session, hostSetupSetting));
-      const managingNodes = parts.includes('pool') ? await ownNodeNames(poll) : null;
-      return { request, found, master, host, saved, followsNode: bind === own, managingNodes };
+      const setup = await settingOn(session, hostSetupSetting);
+      const { parts } = parseHostSetup(setup);
+      const isFirstPool = poolPort !== null && registeredPools(found).length === 0 && !parts.includes('pool');
+      // `off` is the operator's choice of manual proxies.
+      const addsPool = mayChangeHostSetup && isFirstPool && !/\boff\b/i.test(setup);
+      const newHostSetup = addsPool ? formatHostSetup(['pool', ...parts]) : null;
+      const managingNodes = addsPool || parts.includes('pool') ? await ownNodeNames(poll) : null;
+      return { request, found, master, host, saved, followsNode: bind === own, managingNodes, newHostSetup };
     }),
   );
   const { request, found, master, host, followsNode } = cluster;
@@ -214,6 +222,7 @@ export async function prepare(
     haproxy,
     directClients: directClientsOf(haproxyUnit, [request.writePort, request.readPort], poolUnit),
     manager,
+    newHostSetup: manager && cluster.newHostSetup,
     pool,
     otherPools,
     writes,
