@@ -79,7 +79,7 @@ export function ingestDesiredSync(k: Keeper, turn: Turn, m: Master, answer: Desi
     m.isDesiredSyncAltered = altered && effective !== (file ?? '');
   }
   const { registry } = k;
-  const isUnset = registry !== null && m.lackedAutoSync && file === null && !m.isDesiredSyncAltered;
+  const isUnset = registry !== null && file === null && !m.isDesiredSyncAltered && m.lackedAutoSync;
   // A list that is removed gives way to the default. Only a choice turns sync off.
   m.hasDefaultList =
     isUnset && (changed ? hadChoice : m.hasDefaultList || (text === known && isAutoByDefault(registry)));

@@ -5,6 +5,7 @@ import type pg from 'pg';
 import { removedAddresses } from '../../core/model/removed-address.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
+import { isAutoByDefault } from '../../core/replication/sync-plan.js';
 import { registryOf } from './observation.js';
 import { writeUrgently } from './registry-writes.js';
 import { beginEpoch } from './write-epoch.js';
@@ -65,7 +66,11 @@ export async function writeTakeOver(
     await sql`select set_config('pg_keeper.edit_promoted', 'on', true)`.execute(trx);
     const lost = before.nodes.map((node) => node.name);
     const removed = removedAddresses(before.nodes);
-    const sync = { desiredSync: '', members: [], needed: 0, wished: 0 };
+    // Without a value of auto_sync, only its list makes commits wait again once there is a standby.
+    const unset =
+      await sql`select where coalesce(current_setting('pg_keeper.auto_sync', true), '') = ''`.execute(trx);
+    const desiredSync = unset.rows.length > 0 && isAutoByDefault(before) ? before.syncWish : '';
+    const sync = { desiredSync, members: [], needed: 0, wished: 0 };
     const basis = takenOver(before, name, epoch, drill);
     const after = await beginEpoch(trx, row, name, {
       kind: 'write-epoch',
