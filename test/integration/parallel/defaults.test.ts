@@ -113,7 +113,7 @@ describe('a new cluster from add_node', { concurrency: false }, () => {
     master.worker.start();
     await delay(readOfFilesMs);
     assert.equal(await syncOf(master), '2 of ANY 2 (*)');
-    await alter('set pg_keeper.auto_sync = off');
+    await master.server.changeSettings({ 'pg_keeper.auto_sync': 'off' });
     await untilSync(master, '0 of ');
   });
 });

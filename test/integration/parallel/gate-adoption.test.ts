@@ -32,6 +32,8 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
   const libdir = linkLibrariesWithoutGate(installation, join(folder, 'libdir'));
   const hosts = ['n1', 'n2'].map((name) => new SetupHost(folder, name));
   const [n1, n2] = hosts as [SetupHost, SetupHost];
+  // Only the folder of this test may have the library.
+  for (const host of hosts) host.findsGate = false;
   t.after(async () => {
     for (const host of hosts) await host.remove();
     rmSync(folder, { recursive: true, force: true });
