@@ -101,7 +101,11 @@ const cases: readonly (readonly [string, ServerFiles, lost: readonly string[], i
     all,
     true,
   ],
-  ['the data are copied for another node', filesOf("pg_keeper.node_name = 'n4'"), []],
+  [
+    'the data are copied for another node',
+    filesOf("pg_keeper.node_name = 'n4'\nshared_preload_libraries = 'pg_keeper'"),
+    [],
+  ],
 ];
 for (const [name, files, lost, isRefused = false] of cases)
   test(name, () => assert.deepEqual(outcome(files), { lost, isRefused }));
@@ -110,13 +114,16 @@ test('lines that were moved are lost with their new file', () => {
   const moved = nextRecord(first, filesOf(own, { 'conf.d/a.conf': lines }));
   assert.deepEqual(outcome(filesOf(own), moved), { lost: all, isRefused: true });
   const edited = filesOf(own, { 'conf.d/a.conf': lines.replace(', pg_keeper', ', pgaudit') });
-  assert.deepEqual(outcome(edited, moved), { lost: [], isRefused: false });
+  assert.deepEqual(outcome(edited, moved), { lost: [], isRefused: true });
 });
 
 test("the operator's own lines count only if the file was replaced", () => {
   const manual = nextRecord(null, filesOf(lines));
   assert.deepEqual(outcome(filesOf(without('pg_keeper.worker_grace', lines)), manual)?.lost, []);
-  assert.deepEqual(outcome(filesOf(without('shared_preload_libraries', lines)), manual)?.isRefused, false);
+  assert.deepEqual(outcome(filesOf(without('shared_preload_libraries', lines)), manual), {
+    lost: [],
+    isRefused: true,
+  });
   assert.deepEqual(outcome(filesOf(''), manual), { lost: all.slice(1), isRefused: true });
 });
 
