@@ -1,6 +1,6 @@
 /** The permit that a master gives its commit gate with each order (I37). */
 
-import { leaseUntil, neededVotes } from './lease/lease.js';
+import { leaseUntil, majorityOf } from './lease/lease.js';
 import { allowsPermit, graceMs, isLate } from './lease/permit.js';
 import { linkOf, seenSince, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
@@ -54,7 +54,7 @@ function neededForElection(k: Keeper, registry: Registry): number {
     return name !== k.settings.name && priority > 0 && !isInMaintenance(registry, name);
   });
   if (!hasCandidate) return noElection;
-  return Math.max(syncMembers.length - syncNeeded + 1, neededVotes(k) - (voters.length - nodes.length));
+  return Math.max(syncMembers.length - syncNeeded + 1, majorityOf(voters) - (voters.length - nodes.length));
 }
 
 /**
@@ -65,7 +65,8 @@ function excusedAt(k: Keeper, lapsedAt: number): number {
   const { now, settings } = k;
   const others = votersOf(k).filter(({ name }) => name !== settings.name);
   const rest = others.filter(({ name }) => !isRestarting(k, linkOf(k, name)));
-  if (rest.length === others.length || rest.length >= neededVotes(k)) return Number.NEGATIVE_INFINITY;
+  if (rest.length === others.length || rest.length >= majorityOf(votersOf(k)))
+    return Number.NEGATIVE_INFINITY;
   const failoverMs = failoverTimeMs(settings);
   const stepMs = failoverMs / 10;
   return Math.min(Math.floor(now / stepMs) * stepMs, lapsedAt + (settings.workerGraceMs ?? 0) - failoverMs);

@@ -5,20 +5,42 @@
  * It is a lock in this worker's session on each voter, and is dropped when the worker gets that voter's vote.
  * A candidate that finds it on a majority whose votes it holds therefore knows that the promise still stands.
  * The proof depends neither on clocks nor on a worker's silence.
+ *
+ * In a pair the candidate may have only its own vote. The resignation then needs a second lock, the hand-over. It
+ * names the master's last cluster state, and promises that this node will need both votes (I39).
  */
 import { isMarkedAsCopy } from './detection/following.js';
 import { isUndecided, isUnderHold } from './election/election-round.js';
-import { isAskedToPromote } from './history/ranking.js';
+import { isAskedToPromote, isSettled } from './history/ranking.js';
 import { isNameTakenByVoter } from './history/same-voter.js';
+import { isPair } from './lease/lease.js';
+import { handOverName } from './lease/two-nodes.js';
 import { ownLink } from './links/links.js';
-import type { Keeper } from './model/state.js';
-import { failoverTimeMs } from './model/types.js';
+import { trustsLocalClusterState } from './links/local-cluster-state.js';
+import type { Arrived, Keeper } from './model/state.js';
+import { failoverTimeMs, isDegraded } from './model/types.js';
 
 /** Call this before a role sends any command, because `release` carries the resignation with it. */
 export function trackResignation(k: Keeper): void {
   k.isHarmless = isHarmless(k) ?? k.isHarmless;
   k.lastLocalClusterState = ownLink(k).observation?.registry ?? k.lastLocalClusterState;
   k.resigns = k.isHarmless && mayBeWaitedFor(k) && !isNameTakenByVoter(k) && !isCopy(k);
+}
+
+/** Remembers the hand-over for the time when the local server is dead. Each write of the cluster state clears it. */
+export function ingestHandOver(k: Keeper, { voter, answer }: Arrived): void {
+  if (voter !== k.settings.name || answer.kind !== 'observed' || answer.observation.isRemembered) return;
+  const { observation } = answer;
+  const { registry } = observation;
+  const isKnown = observation.inRecovery ? isSettled(observation) : trustsLocalClusterState(k);
+  if (!isKnown) return;
+  const mayHandOver =
+    k.settings.quorum !== 'survivor' &&
+    k.staleSince === null &&
+    registry?.master === voter &&
+    isPair(registry) &&
+    !isDegraded(registry);
+  k.handOver = mayHandOver ? handOverName(registry) : undefined;
 }
 
 /** A copy can promise nothing about the node whose name it has. */

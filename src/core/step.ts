@@ -17,11 +17,13 @@ import {
 import { trackLostWal } from './election/lost-wal.js';
 import { trackStaleData } from './election/stale-candidate.js';
 import { hasObsoletePromotion } from './history/ranking.js';
+import { ingestFencingWindow } from './lease/fencing-window.js';
 import { watchRenewals } from './lease/late-renewal.js';
 import { finishReleases, ingestVote, renewVotes, updateVoterSignals } from './lease/lease.js';
 import { ingestNotice } from './lease/notice.js';
 import { trackPause } from './lease/pause.js';
 import { ingestPermit, signalWatcher, trackLateness } from './lease/permit.js';
+import { trackTieBreak } from './lease/tie-break.js';
 import { warnOfTwoNodes } from './lease/two-nodes.js';
 import {
   heartbeatMs,
@@ -49,7 +51,7 @@ import { decideRejoin, ingestRebuild, ingestRejoin } from './own-server/rejoin.j
 import { ingestUsability, replaceIfRefusing } from './own-server/unusable-master.js';
 import { trackAwaitedStandby } from './replication/awaited-standby.js';
 import { ingestNextMaster } from './replication/membership.js';
-import { trackResignation } from './resignation.js';
+import { ingestHandOver, trackResignation } from './resignation.js';
 import { decideMaster, ingestMaster, masterState } from './roles/master.js';
 import { ingestMissingWal } from './roles/missing-wal.js';
 import {
@@ -73,12 +75,15 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now - k.now > k.settings.leaseTtlMs) k.awakeSince = now;
   k.now = now;
   trackDelays(k);
+  // A gap in the lease must be seen before a new vote closes it.
+  trackTieBreak(k);
   trackLateness(k);
   const turn = newTurn();
   ingest(k, turn, event);
   markLateLinks(k, turn, event);
   trackRest(k, event);
   trackResignation(k);
+  trackTieBreak(k);
   finishReleases(k, turn);
   searchMaster(k, turn);
   matchLinks(k, turn);
@@ -105,6 +110,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
 
 function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
   if (event.kind === 'settings') {
+    k.formerFencingWaitEndsAt = Math.max(k.formerFencingWaitEndsAt, k.now + (k.settings.fencingWaitMs ?? 0));
     k.settings = event.settings;
     // Restart the silence timer: a shorter T must not apply to polls that were sent at the old interval.
     if (k.role.kind === 'master') k.role.ownAliveAt = k.now;
@@ -133,6 +139,8 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestNotice(k, turn, arrived);
     ingestVote(k, turn, arrived);
     ingestLocalClusterState(k, arrived);
+    ingestHandOver(k, arrived);
+    ingestFencingWindow(k, arrived);
     ingestWalProgress(k, arrived);
     ingestPermit(k, arrived);
     trackLostWal(k);
@@ -214,6 +222,7 @@ function decideUntilStable(k: Keeper, turn: Turn): void {
     const before = k.role;
     decide(k, turn);
     trackResignation(k);
+    trackTieBreak(k);
     if (k.role === before) return;
   }
 }

@@ -4,7 +4,7 @@
  * and the flags (`--name`, with dashes). load.ts reads the values, and check.ts validates them.
  */
 import { randomInt } from 'node:crypto';
-import type { CoreSettings } from '../core/model/types.js';
+import { type CoreSettings, quorums } from '../core/model/types.js';
 import type { ListenAddress } from './http.js';
 import {
   anyText,
@@ -106,9 +106,9 @@ export const settingsTable = {
   ),
   quorum: setting(
     'quorum',
-    oneOf(['auto', 'strict']),
+    oneOf(quorums),
     'auto',
-    'strict: never promote without a majority, also with two nodes and no witness',
+    'which of two nodes without a witness may be master alone; auto: the present master; strict: neither; survivor: both, which can lose data',
   ),
   priority: setting(
     'priority',
@@ -454,6 +454,13 @@ export function flagName(name: string): string {
   return name.replaceAll('_', '-');
 }
 
+/** The standby needs T to notice the silence, and then its command's time. Whole seconds are shorter to publish. */
+function fencingWaitMsOf(settings: Settings): number | undefined {
+  const { quorum, fencingCommand, keepaliveTimeMs, keepaliveCount, commandTimeoutMs } = settings;
+  if (quorum !== 'auto' || fencingCommand === '') return undefined;
+  return 1000 * Math.ceil((1.5 * keepaliveTimeMs * keepaliveCount + commandTimeoutMs) / 1000);
+}
+
 /** The settings that the core needs. `seed` feeds the worker's random pauses. */
 export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2 ** 31)): CoreSettings {
   return {
@@ -474,6 +481,7 @@ export function coreSettingsOf(settings: Settings, seed: number = randomInt(1, 2
     startupGraceMs: settings.startupGraceMs,
     shutdownTimeoutMs: settings.shutdownTimeoutMs,
     fencingCommand: settings.fencingCommand !== '',
+    fencingWaitMs: fencingWaitMsOf(settings),
     poolPauseMs: settings.pgbouncer.length > 0 ? settings.pgbouncerTimeoutMs : 0,
     warmMs: settings.warmTimeoutMs,
     seed,

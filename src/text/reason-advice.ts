@@ -136,6 +136,14 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     '[Too few voting servers are reachable](no-master.md#most-servers-are-unreachable) to elect a master.',
     'Start the missing servers, or repair the network.',
   ],
+  'no-tie-break': [
+    'The master of two nodes does not answer. The standby cannot tell a lost host from a failed network, behind which the master goes on, so it waits.',
+    "Repair the network, or start the master's host. If that host is down for good, run the command in the message. See [Run two nodes](two-nodes.md).",
+  ],
+  'awaits-fencing': [
+    'The master of two nodes has lost its standby. Commits wait, because the standby may be running its `fencing_command` to take over.',
+    'None, because commits go on after the time in the message. Check the standby and the network.',
+  ],
   'votes-held': ['This node has won the votes of a majority.', null],
   'votes-refused': [
     'This standby got too few votes to become master, and will try again.',
@@ -398,8 +406,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'next-master': ['The message says which standby would take over if the master failed.', null],
   'two-nodes': [
-    'The cluster has two nodes and no witness (a server that only votes), so a network split can result in two masters and lost data.',
-    'Add a third node or a [witness](witness.md). If one of the two nodes is lost, first [remove the lost node](remove-node.md).',
+    'You have set `quorum = survivor` for two nodes, so a network split can result in two masters and lost data.',
+    'Run `pgkeeper set pg_keeper.quorum=auto`, or add a [witness](witness.md). See [Run two nodes](two-nodes.md).',
   ],
   'foreign-server': [
     "An unexpected server answers at a node's address, so pgkeeper ignores that node.",

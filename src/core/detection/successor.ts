@@ -4,7 +4,7 @@
  */
 import { objectionTo, restriction } from '../history/ranking.js';
 import { neededVotes } from '../lease/lease.js';
-import { isTwoNodeAuto } from '../lease/two-nodes.js';
+import { isSurvivorPair } from '../lease/two-nodes.js';
 import { hasStoredState } from '../lease/witness.js';
 import { linkOf, seenSince, votersOf } from '../links/links.js';
 import { forbidsPromotion } from '../model/plan.js';
@@ -44,7 +44,7 @@ export function couldTakeOver(k: Keeper): boolean {
  */
 export function ignoresStreams(k: Keeper, master: Link | undefined): boolean {
   const since = k.now - failoverTimeMs(k.settings);
-  if ((master?.unacceptedSince ?? k.now) > since || isTwoNodeAuto(k)) return false;
+  if ((master?.unacceptedSince ?? k.now) > since || isSurvivorPair(k)) return false;
   // With sync off, new WAL shows a master that nothing has stopped, and that an election would not stop either.
   if (k.registry?.syncNeeded === 0 && (k.walProgress?.at ?? k.now) > since) return false;
   const unheard = usableVoters(k).filter(({ name }) => (linkOf(k, name)?.masterWorkerAt ?? k.now) <= since);

@@ -112,7 +112,7 @@ function hasCrashEvidence(k: Keeper, link: Link): boolean {
   return (
     k.settings.fastFailover &&
     k.seenMasterEpoch === k.registry?.epoch &&
-    votersOf(k).length !== 2 &&
+    (votersOf(k).length !== 2 || k.settings.quorum === 'auto') &&
     link.session !== 'open' &&
     ((link.cut === 'cut' && link.failure === 'refused' && link.cutAt >= link.lastAlive) ||
       hangsFenced(k, link))

@@ -15,6 +15,7 @@ import {
 } from '../history/ranking.js';
 import { isSameVoter } from '../history/same-voter.js';
 import { msUntilLocalServerMayVote, neededVotes } from '../lease/lease.js';
+import { mayGetTieBreak } from '../lease/tie-break.js';
 import {
   heartbeatMs,
   isAwaited,
@@ -69,7 +70,7 @@ export function stepGather(k: Keeper, turn: Turn, e: Election): void {
     return abandon(k, turn, e, 0);
   }
   const needed = neededVotes(k);
-  if (reachable.length < needed) {
+  if (reachable.length < needed && !mayGetTieBreak(k)) {
     if (
       e.cause === 'claim' &&
       e.round === 0 &&

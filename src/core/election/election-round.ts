@@ -52,6 +52,7 @@ export function startElection(
     file: null,
     desiredSyncRead: false,
     hookAsked: false,
+    fencedBy: null,
     mustHold: false,
     holdAskedAt: Number.NEGATIVE_INFINITY,
     holdWritten: false,

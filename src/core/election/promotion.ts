@@ -8,6 +8,7 @@ import { nowhereConninfo } from '../detection/following.js';
 import { formatLsn } from '../formats/lsn.js';
 import { ballotText, type Origin } from '../history/ballot.js';
 import { unfinishedOf } from '../history/ranking.js';
+import { mayStartFencing } from '../lease/fencing-window.js';
 import { hasLease, heldVoters, neededVotes } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { wasHeldAt } from '../links/renewal.js';
@@ -39,6 +40,7 @@ const renewTimeoutMs = 3000;
 /** The phase that follows once no commit can be missing. */
 export function firstPromotionPhase(k: Keeper, e: Election): PromotionPhase {
   if (e.cause === 'claim') return 'epoch';
+  if (e.fencedBy !== null) return 'fencing-command';
   // In a switchover the old master's worker has stopped its server and freed the votes. Nothing needs
   // fencing.
   const given =
@@ -124,6 +126,7 @@ function awaitsFailoverRequest(k: Keeper, turn: Turn, e: Election): boolean {
  */
 function askFencing(k: Keeper, turn: Turn, e: Election): void {
   if (e.hookAsked || k.fencingRuns || awaitsFailoverRequest(k, turn, e)) return;
+  if (e.fencedBy !== null && !mayStartFencing(k)) return abandon(k, turn, e, 0);
   e.hookAsked = true;
   k.fencingRuns = true;
   const newMaster = k.settings.name;
@@ -275,8 +278,9 @@ export function ingestPromotion(
     e.phase === 'fencing-command' &&
     e.hookAsked
   ) {
-    if (event.ok) return enterPhase(k, e, 'promote');
-    note(k, turn, 'fencing-command-failed', { detail: event.detail });
+    if (event.ok && (e.fencedBy === null || k.now < e.fencedBy)) return enterPhase(k, e, 'promote');
+    const detail = event.ok ? 'it ended so late that the master may have committed alone' : event.detail;
+    note(k, turn, 'fencing-command-failed', { detail });
     return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'fencing_command failed');
   }
   if (arrived === null || arrived.voter !== k.settings.name) return;

@@ -21,6 +21,7 @@ import {
   restriction,
 } from '../history/ranking.js';
 import { heldVoters, isForced, meetsSync, neededVotes } from '../lease/lease.js';
+import { reliesOnFencing } from '../lease/tie-break.js';
 import {
   ballotWitnesses,
   clusterStateInForce,
@@ -220,6 +221,7 @@ function settle(k: Keeper, turn: Turn, e: Election, frozen: number): void {
     lsn: formatLsn(observation.received),
   });
   e.judgedBy = registry;
+  e.fencedBy = e.cause === 'failover' && reliesOnFencing(k) ? (k.fencingWindow?.until ?? k.now) : null;
   enterPhase(k, e, firstPromotionPhase(k, e));
 }
 

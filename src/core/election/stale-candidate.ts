@@ -2,8 +2,7 @@
 
 import { streamsFrom } from '../detection/suspicion.js';
 import { hasCaughtUp, mayPromoteStale } from '../history/stale-data.js';
-import { heldVoters } from '../lease/lease.js';
-import { isTwoNodeAuto } from '../lease/two-nodes.js';
+import { heldVoters, neededVotes } from '../lease/lease.js';
 import { linkOf, livingMaster, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { note, randomBetween, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
@@ -54,7 +53,7 @@ export function withdrawIfStale(
     name !== k.settings.name && linkOf(k, name)?.observation?.isStale !== true;
   const evidence = {
     // Only the election of a pair gets this far without a majority whose WAL was compared.
-    voters: isTwoNodeAuto(k) ? here.size : heldVoters(k).length,
+    voters: neededVotes(k) === 1 ? here.size : heldVoters(k).length,
     hasCurrentNode: formerMasterIsHere(k, e, registry, here) || [...here].some(isCurrent),
   };
   if (mayPromoteStale(k.registry ?? registry, evidence)) return false;

@@ -15,6 +15,7 @@ import {
   tryVotes,
 } from '../lease/lease.js';
 import { isNoticeEnding } from '../lease/notice.js';
+import { mayGetTieBreak } from '../lease/tie-break.js';
 import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
 import { due, note, randomBetween, type Turn, wake } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
@@ -64,6 +65,10 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
     e.sent.add('held');
     if (awaitLease(k, turn, e)) return;
     return enterPhase(k, e, 'freeze');
+  }
+  if (ownHeld && mayGetTieBreak(k) && masterLink(k)?.session !== 'open') {
+    note(k, turn, 'no-tie-break', { master: e.oldMaster ?? '-', self: k.settings.name });
+    return abandon(k, turn, e, randomBetween(k, 200, 500));
   }
   if (due(k, turn, e.phaseAt + timeoutMs) && !isAnswerOnItsWay(k, turn, e, asked)) {
     const pauseMs = Math.round(randomBetween(k, 50, 250));

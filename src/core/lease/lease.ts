@@ -7,13 +7,17 @@ import { allServers, endSession, linkOf, observe, seenSince, votersOf } from '..
 import { noticePollMs, voteExpiresAt } from '../links/renewal.js';
 import { due, isIdle, note, outlastsVote, send, type Turn, wake } from '../links/turn.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
-import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
+import { failoverTimeMs, type Quorum, type Registry, type Voter } from '../model/types.js';
 import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
+import { areTwoNodes, handOverName } from './two-nodes.js';
 
-/** floor(V/2)+1. With only two nodes and quorum = auto it is 1, which gives up the guarantees. */
-export function majorityOf(voters: readonly Voter[], quorum: 'auto' | 'strict'): number {
-  if (quorum === 'auto' && voters.length === 2 && voters.every((voter) => voter.kind === 'node')) return 1;
+export function majorityOf(voters: readonly Voter[]): number {
   return Math.floor(voters.length / 2) + 1;
+}
+
+/** Two nodes vote, and no third node or witness is about to. */
+export function isPair({ voters, nodes }: Registry): boolean {
+  return areTwoNodes(voters) && nodes.length <= 2 && nodes.every(({ kind }) => kind === 'node');
 }
 
 /** Whether the voters are the reduced set of a forced failover. */
@@ -22,18 +26,21 @@ export function isForced(k: Keeper): boolean {
 }
 
 export function neededVotes(k: Keeper): number {
-  // Always a strict majority here. If two voters are left, both may have received a failover request.
-  if (isForced(k)) return majorityOf(votersOf(k), 'strict');
-  return k.registry === null ? 1 : neededOf(k.registry, k.settings.quorum);
+  const { registry, settings } = k;
+  if (registry === null) return 1;
+  // If two voters are left by a forced failover, both may have received a failover request.
+  const needsMajority = isForced(k) || (settings.quorum === 'auto' && !k.hasTieBreak);
+  return needsMajority ? majorityOf(registry.voters) : neededOf(registry, settings.quorum);
 }
 
 /**
- * The two-node exception does not apply while a third node or a witness is registered but not voting. Adding
- * or replacing a voter therefore never suspends the guarantees.
+ * The votes that keep a running master. With quorum = auto, the master of two nodes has the tie-break (tie-break.ts).
+ * With quorum = survivor either node may lead, but not while a third voter is being added or replaced.
  */
-export function neededOf({ voters, nodes }: Registry, quorum: 'auto' | 'strict'): number {
-  const isPair = nodes.length <= 2 && nodes.every(({ kind }) => kind === 'node');
-  return majorityOf(voters, isPair ? quorum : 'strict');
+export function neededOf(registry: Registry, quorum: Quorum): number {
+  const isOneEnough =
+    quorum === 'auto' ? areTwoNodes(registry.voters) : quorum === 'survivor' && isPair(registry);
+  return isOneEnough ? 1 : majorityOf(registry.voters);
 }
 
 function goodUntil(k: Keeper, link: Link): number {
@@ -138,8 +145,13 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
       continue;
     }
     if (due(k, turn, link.refusedAt + everyMs) && isIdle(link))
-      send(k, turn, link, { kind: 'try-vote', nodes: [...allServers(k.registry).keys()], waitMs });
+      send(k, turn, link, { kind: 'try-vote', nodes: resigningNames(k), waitMs });
   }
+}
+
+function resigningNames({ registry }: Keeper): readonly string[] {
+  const names = [...allServers(registry).keys()];
+  return registry !== null && isPair(registry) ? [...names, handOverName(registry)] : names;
 }
 
 /**
@@ -210,6 +222,7 @@ export function ingestVote(k: Keeper, turn: Turn, arrived: Arrived): void {
     return;
   }
   link.resigned = false;
+  link.handedOver = undefined;
   if (link.underNoticeSince !== null || isTooYoung(k, link, arrived.answer.birthAgeMs)) {
     link.refusedAt = k.now;
     sendRelease(k, turn, link);
@@ -276,16 +289,22 @@ export function finishReleases(k: Keeper, turn: Turn): void {
 export function updateVoterSignals(k: Keeper, turn: Turn): void {
   for (const link of k.links.values()) {
     if (link.vote !== null) continue;
-    if (link.resigned !== k.resigns || (link.notice?.to ?? null) !== noticeWanted(k, link))
-      sendRelease(k, turn, link);
+    const isOutdated = link.resigned !== k.resigns || link.handedOver !== handOverOf(k);
+    if (isOutdated || (link.notice?.to ?? null) !== noticeWanted(k, link)) sendRelease(k, turn, link);
   }
+}
+
+function handOverOf({ resigns, handOver }: Keeper): string | undefined {
+  return resigns ? handOver : undefined;
 }
 
 /** Frees that session's vote, and sets this worker's current resignation and notice on it. */
 export function sendRelease(k: Keeper, turn: Turn, link: Link): boolean {
   const noticeTo = noticeWanted(k, link);
-  if (!send(k, turn, link, { kind: 'release', resigns: k.resigns, noticeTo })) return false;
+  const handsOver = handOverOf(k);
+  if (!send(k, turn, link, { kind: 'release', resigns: k.resigns, handsOver, noticeTo })) return false;
   link.resigned = k.resigns;
+  link.handedOver = handsOver;
   noticeSent(link, noticeTo);
   return true;
 }

@@ -4,7 +4,7 @@ import { isStarved } from '../links/starvation.js';
 import type { Turn } from '../links/turn.js';
 import type { OwnPermit } from '../model/permit.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import { failoverTimeMs, type Registry } from '../model/types.js';
+import { failoverTimeMs, type Quorum, type Registry } from '../model/types.js';
 import { hasLease, leaseUntil, neededOf } from './lease.js';
 import { isLeftAlone } from './pause.js';
 import { confirmedUntil, newWatch, sparedUntil } from './watch.js';
@@ -15,9 +15,9 @@ export type PermitObstacle = 'sync-off' | 'degraded' | 'two-nodes' | 'no-majorit
  * Why this cluster state allows no permit; null = it allows one. The master and k standbys must be a majority.
  * Otherwise they would go on committing beside a failover that accepts a loss. Servers that are about to vote count too.
  */
-export function permitObstacle(registry: Registry, quorum: 'auto' | 'strict'): PermitObstacle | null {
+export function permitObstacle(registry: Registry, quorum: Quorum): PermitObstacle | null {
   if (registry.syncNeeded === 0) return registry.syncWished === 0 ? 'sync-off' : 'degraded';
-  if (neededOf(registry, quorum) === 1) return 'two-nodes';
+  if (quorum === 'survivor' && neededOf(registry, quorum) === 1) return 'two-nodes';
   return 2 * (registry.syncNeeded + 1) > allServers(registry).size ? null : 'no-majority';
 }
 

@@ -1,23 +1,28 @@
-/** Warnings for a cluster of two nodes without a witness, where no majority can decide on the master. */
+/** A cluster of two nodes without a witness, and the warning for quorum = survivor. */
 
 import { votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { Keeper } from '../model/state.js';
-import { failoverTimeMs, type Voter } from '../model/types.js';
+import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
 import { neededVotes } from './lease.js';
 
 export function areTwoNodes(voters: readonly Voter[]): boolean {
   return voters.length === 2 && voters.every((voter) => voter.kind === 'node');
 }
 
-/** Two nodes with quorum = auto, which gives up the guarantees. */
-export function isTwoNodeAuto(k: Keeper): boolean {
-  return areTwoNodes(votersOf(k)) && neededVotes(k) === 1;
+/** The name of a hand-over. It counts only for a standby that has this very cluster state. */
+export function handOverName({ master, epoch, version }: Registry): string {
+  return `${master} ${epoch}.${version}`;
+}
+
+/** Two nodes with quorum = survivor, which gives up the guarantees. */
+export function isSurvivorPair(k: Keeper): boolean {
+  return k.settings.quorum === 'survivor' && areTwoNodes(votersOf(k)) && neededVotes(k) === 1;
 }
 
 /** Warns once, after T. A cluster that is being built has two nodes for a moment. */
 export function warnOfTwoNodes(k: Keeper, turn: Turn): void {
-  if (!isTwoNodeAuto(k)) {
+  if (!isSurvivorPair(k)) {
     k.twoNodesSince = null;
     return;
   }

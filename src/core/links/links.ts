@@ -327,6 +327,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
     link.openedAt = k.now;
     link.unacceptedSince = null;
     link.resigned = false;
+    link.handedOver = undefined;
     link.notice = null;
     link.trace = null;
     link.underNoticeSince = null;

@@ -69,6 +69,7 @@ const recurring: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'election-stale',
   'election-lagging',
   'no-majority',
+  'no-tie-break',
   'votes-held',
   'votes-refused',
   'nodes-frozen',
@@ -199,6 +200,7 @@ export function send(k: Keeper, turn: Turn, link: Link, command: Command): boole
   const keepsSession = lateAt !== undefined || outlastsVote(k, link);
   if (command.kind === 'set-names' && link === k.own) k.namesInDoubt = command.names === holdNames;
   if (writesClusterState(command)) k.clusterStateInDoubt = true;
+  if (writesClusterState(command) && command.kind !== 'write-flags') k.handOver = undefined;
   turn.effects.push({
     kind: 'command',
     voter: link.voter,

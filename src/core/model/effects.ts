@@ -24,8 +24,14 @@ export type Command =
   /**
    * Frees the vote. Before that, the session takes the locks for this worker's resignation (resignation.ts)
    * and for its notice to `noticeTo` (lease/notice.ts). It keeps no other lock.
+   * `handsOver`: a second name under which to resign.
    */
-  | { readonly kind: 'release'; readonly resigns: boolean; readonly noticeTo: string | null }
+  | {
+      readonly kind: 'release';
+      readonly resigns: boolean;
+      readonly handsOver?: string | undefined;
+      readonly noticeTo: string | null;
+    }
   /**
    * Re-points a standby by setting primary_conninfo, with a short wal_retrieve_retry_interval. Removes a
    * primary_slot_name that is not among the upstream's `slots`, because it would prevent streaming.

@@ -107,6 +107,8 @@ export interface Election extends Confirmation {
   desiredSyncRead: boolean;
   /** This election has started fencing_command. */
   hookAsked: boolean;
+  /** If the promotion rests on that command alone: when it must have succeeded (lease/fencing-window.ts). */
+  fencedBy: number | null;
   /** The claim sets the commit hold at once, whatever synchronous_standby_names it finds. */
   mustHold: boolean;
   /** When the commit hold or its proof was last requested. It spaces the attempts. */

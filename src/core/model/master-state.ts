@@ -174,7 +174,7 @@ interface PendingRow extends Confirmation {
 export interface SyncChange extends Confirmation {
   readonly target: SyncState;
   readonly path: 'registry-first' | 'under-hold';
-  phase: 'hold' | 'prove' | 'flush' | 'write' | 'establish' | 'apply';
+  phase: 'hold' | 'await-fencing' | 'prove' | 'flush' | 'write' | 'establish' | 'apply';
   since: number;
   lsn: Lsn | null;
   sent: boolean;

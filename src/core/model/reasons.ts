@@ -62,6 +62,10 @@ export const reasons = {
   'election-waits': 'waiting up to {waitMs} ms to let {first} stand for election first: {ranking}',
   'election-aborted': 'election aborted: {why}',
   'no-majority': 'no majority: {reachable} of {voters} voters reachable, {needed} needed to elect a master',
+  'no-tie-break':
+    '{master} does not answer, and may still be master beyond a network failure; if it is down for good, run: pgkeeper failover {self} --accept-data-loss',
+  'awaits-fencing':
+    "the standby is lost; commits wait {waitMs} ms more, in which the standby's fencing_command may power off this host",
   'votes-held': 'got a majority: {held} of {voters} votes, {needed} needed, after {tookMs} ms',
   'votes-refused':
     'got only {held} of the {needed} votes needed after {tookMs} ms; released them, retrying in {pauseMs} ms',
@@ -184,8 +188,7 @@ export const reasons = {
   'leftover-held':
     'former master {voter} (epoch {epoch}) still accepts writes; blocked its commits and terminated its sessions',
   'next-master': 'next master is {next}',
-  'two-nodes':
-    'two nodes without a witness: no majority is possible, so a network split can result in two masters and lost data',
+  'two-nodes': 'two nodes with quorum = survivor: a network split can result in two masters and lost data',
   'foreign-server':
     'another server answers in the place of {voter} (system identifier {identifier}, pg_keeper.node_name {name}); ignoring its state and its vote',
   'witness-changed':
@@ -277,6 +280,8 @@ const warnings: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'master-without-lease',
   'operator-failover',
   'no-majority',
+  'no-tie-break',
+  'awaits-fencing',
   'votes-refused',
   'election-blocked',
   'election-left-behind',

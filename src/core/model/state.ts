@@ -87,6 +87,8 @@ export interface Link {
   releasing: boolean;
   /** The present session has this worker's resignation, or is about to. */
   resigned: boolean;
+  /** The hand-over that goes with it. */
+  handedOver: string | undefined;
   /** The notice on the current session. */
   notice: Notice | null;
   /** Since when this worker has found a notice to itself on that voter. */
@@ -314,6 +316,14 @@ export interface Keeper {
   isHarmless: boolean;
   /** `isHarmless` is true, and the worker tells the voters so (resignation.ts). */
   resigns: boolean;
+  /** The hand-over that this node may give with a resignation. */
+  handOver: string | undefined;
+  /** One of two votes is a lease for this worker (lease/tie-break.ts). */
+  hasTieBreak: boolean;
+  /** When this standby's fencing_command must start and succeed, to replace that epoch's master (lease/fencing-window.ts). */
+  fencingWindow: { readonly epoch: number; readonly startBy: number; readonly until: number } | null;
+  /** A standby may rely on the `fencingWaitMs` from before a reload until then. */
+  formerFencingWaitEndsAt: number;
   /** The cluster state last read from the local server. It is kept while the server is down. */
   lastLocalClusterState: Registry | null;
   /**
@@ -374,7 +384,7 @@ export interface Keeper {
    * often in a row.
    */
   readonly logged: Map<ReasonCode, { readonly at: number; readonly toldAt: number; readonly count: number }>;
-  /** Since when the cluster has had only two nodes with quorum = auto; 'logged' = the warning was logged. */
+  /** Since when the cluster has had only two nodes with quorum = survivor; 'logged' = the warning was logged. */
   twoNodesSince: number | 'logged' | null;
   /** Decisions not yet written to the events table. */
   readonly journal: ReasonRecord[];

@@ -113,6 +113,11 @@ export function isDrill(registry: Registry | null): boolean {
   return registry?.promotions.at(-1)?.drill !== undefined;
 }
 
+/** Sync is configured, but the master commits without a standby. */
+export function isDegraded({ syncWished, syncNeeded }: Registry): boolean {
+  return syncWished > 0 && syncNeeded === 0;
+}
+
 /** (epoch, version) order: greater is newer. */
 export function compareRegistry(a: Registry, b: Registry): number {
   return a.epoch - b.epoch || a.version - b.version;
@@ -247,6 +252,8 @@ export interface Observation {
   readonly priority: number;
   /** The lease_ttl of that server's worker; missing if no worker shows it. */
   readonly leaseTtlMs?: number | undefined;
+  /** The `fencingWaitMs` that this worker shows. */
+  readonly fencingWaitMs?: number | undefined;
   readonly replication: readonly ReplicationRow[];
   /** When the oldest statement began whose commit waits for a standby, if that was seconds ago. Only for reports. */
   readonly oldestCommit?: string;
@@ -282,6 +289,10 @@ export interface Observation {
  */
 export type WalVerdict = 'same' | 'failed' | 'restored' | 'cold-copy' | 'differs' | 'overwritten';
 
+/** Who may be master of two nodes alone: the one with the tie-break, neither, or whichever loses sight of the other. */
+export const quorums = ['auto', 'strict', 'survivor'] as const;
+export type Quorum = (typeof quorums)[number];
+
 /** Settings the decisions depend on; all durations in ms. */
 export interface CoreSettings {
   readonly name: string;
@@ -299,7 +310,7 @@ export interface CoreSettings {
   readonly replicationTls?: 'manual' | 'registered';
   /** With sync off, the most WAL that a node may lack to be promoted automatically; missing = no limit. */
   readonly maxFailoverLagBytes?: number | undefined;
-  readonly quorum: 'auto' | 'strict';
+  readonly quorum: Quorum;
   readonly priority: number;
   readonly startupGraceMs: number;
   /** How long a master may go on without its lease; 0 or missing = it gets no permit (lease/permit.ts). */
@@ -309,6 +320,8 @@ export interface CoreSettings {
   /** How long a clean shutdown of the master may take. */
   readonly shutdownTimeoutMs: number;
   readonly fencingCommand: boolean;
+  /** How long the master of two nodes waits for the standby's fencing_command; missing = not at all. */
+  readonly fencingWaitMs?: number | undefined;
   /** How long a PAUSE of the PgBouncers may take; 0 = none is named. */
   readonly poolPauseMs: number;
   /** The longest warming of a switchover's target; 0 or missing = none. */

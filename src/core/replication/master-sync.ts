@@ -19,7 +19,7 @@ import { alteredNames, reconcileForeignNames } from './foreign-names.js';
 import { keepsUp, withoutLagging } from './lagging-members.js';
 import { canLeave, isVoter } from './membership.js';
 import { keepAbsentMembers, neverCommitsAlone, noteStrictMode } from './strict-mode.js';
-import { ingestSyncChange, startSyncChange, stepSyncChange } from './sync-change.js';
+import { abandonSyncChange, ingestSyncChange, startSyncChange, stepSyncChange } from './sync-change.js';
 import {
   describeSync,
   hasVotingStandby,
@@ -60,6 +60,14 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     (m.change === null && observation.names !== holdNames ? null : noDesiredSync);
   if (desiredSync === null) return reconcileForeignNames(k, turn, m, observation);
   m.desiredMembers = desiredSync.members;
+  const lost = (name: string) =>
+    k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
+    m.disputed.has(name) ||
+    isTakenDown(k, registry, observation, name) ||
+    (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, observation, name)));
+  const isBack = (name: string): boolean => desiredSync.members.includes(name) && !lost(name);
+  if (m.change?.phase === 'await-fencing' && registry.syncNeeded > 0 && registry.syncMembers.some(isBack))
+    abandonSyncChange(k, turn, m, 'the standby is back');
   if (m.change !== null) return stepSyncChange(k, turn, m, desiredSync);
   noteAsync(k, turn, m, registry);
   if (m.pending !== null || m.establishedVersion !== registry.version || !isIdle(local) || isDesiredSyncStale)
@@ -72,11 +80,6 @@ export function decideSync(k: Keeper, turn: Turn, m: Master, observation: Observ
     return;
   }
   if (managed && restoreNames(k, turn, m, observation, registry, desiredSync)) return;
-  const lost = (name: string) =>
-    k.now - (m.streamingAt.get(name) ?? m.since) >= failoverTimeMs(k.settings) ||
-    m.disputed.has(name) ||
-    isTakenDown(k, registry, observation, name) ||
-    (isReplaced(registry, name) && (canLeave(k, m, name) || !isStillHere(k, observation, name)));
   noteStrictMode(k, turn, m, lost);
   // After a change of the zones, k is about to follow.
   if (
@@ -183,7 +186,7 @@ function mayJoin(k: Keeper, m: Master, registry: Registry, name: string): boolea
   const flushed = flushedBy(k, m.establishedLsn);
   const held = heldVoters(k).filter((one) => one !== voter);
   const getRows = held.filter((one) => one.kind === 'witness' || flushed.has(one.name));
-  return getRows.length < majorityOf(others, 'strict');
+  return getRows.length < majorityOf(others);
 }
 
 /**

@@ -151,7 +151,7 @@ function has(k: Keeper, m: Master, voter: Voter, registry: Registry): boolean {
  */
 function carries(k: Keeper, m: Master, voters: readonly Voter[], registry: Registry): boolean {
   // Strict even for two nodes, which would need only one vote: half of the old set must not keep a majority.
-  const needed = majorityOf(voters, 'strict');
+  const needed = majorityOf(voters);
   const held = voters.filter((voter) => {
     const link = linkOf(k, voter.name);
     return link !== undefined && isVoteGood(k, link);

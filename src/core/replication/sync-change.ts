@@ -4,13 +4,15 @@
  */
 
 import type { Lsn } from '../formats/lsn.js';
+import { fencingWaitMs } from '../lease/fencing-window.js';
 import { writeToWitnesses } from '../lease/witness.js';
 import { observe, ownLink } from '../links/links.js';
 import { unanswered } from '../links/local-cluster-state.js';
 import { due, isIdle, note, send, type Turn, wake } from '../links/turn.js';
+import type { SyncState } from '../model/effects.js';
 import type { DesiredSync, Master, SyncChange } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import { holdNames } from '../model/types.js';
+import { holdNames, isDegraded } from '../model/types.js';
 import { isConfirmed } from './confirmation.js';
 import {
   awaitFlush,
@@ -37,17 +39,30 @@ export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: Syn
     to: describeSync(step.target),
     path: step.path,
   });
-  if (step.path === 'under-hold' && ownLink(k).observation?.names !== holdNames) master.changeHeldAt = k.now;
+  const holds = step.path === 'under-hold' || mustAwaitFencing(k, step.target);
+  if (holds && ownLink(k).observation?.names !== holdNames) master.changeHeldAt = k.now;
   master.change = {
     target: step.target,
     path: step.path,
-    phase: step.path === 'under-hold' ? 'hold' : 'write',
+    phase: holds ? 'hold' : 'write',
     since: k.now,
     lsn: null,
     flushedAt: null,
     sent: false,
     unproven: '',
   };
+}
+
+function mustAwaitFencing(k: Keeper, { needed, wished }: SyncState): boolean {
+  return needed === 0 && wished > 0 && !isDegraded(registryOf(k)) && fencingWaitMs(k) > 0;
+}
+
+/** Gives the standby its time to power this host off. */
+function awaitFencing(k: Keeper, turn: Turn, change: SyncChange): void {
+  if (!due(k, turn, change.since + fencingWaitMs(k))) return;
+  change.since = k.now;
+  enter(change, change.path === 'under-hold' ? 'prove' : 'write');
+  wake(k, turn, k.now);
 }
 
 function registryOf(k: Keeper) {
@@ -60,7 +75,7 @@ function enter(change: SyncChange, phase: SyncChange['phase']): void {
   change.sent = false;
 }
 
-function abandon(k: Keeper, turn: Turn, master: Master, why: string): void {
+export function abandonSyncChange(k: Keeper, turn: Turn, master: Master, why: string): void {
   const { change } = master;
   if (change === null) return;
   note(k, turn, 'sync-change-abandoned', { phase: change.phase, why });
@@ -76,15 +91,22 @@ export function stepSyncChange(k: Keeper, turn: Turn, master: Master, desiredSyn
   if (change.sent && isIdle(link)) {
     // The command got no answer. A write is abandoned: the cluster state has been read since, and the setting
     // will follow whichever version is there. Any other command can be repeated.
-    if (change.phase === 'write') return abandon(k, turn, master, unanswered);
+    if (change.phase === 'write') return abandonSyncChange(k, turn, master, unanswered);
     change.sent = false;
   }
   const beforeWrite = change.phase === 'hold' || change.phase === 'prove' || change.phase === 'flush';
   if (beforeWrite && k.now - change.since > holdTimeoutMs)
-    return abandon(k, turn, master, `not finished within ${holdTimeoutMs} ms${unprovenText(change)}`);
+    return abandonSyncChange(
+      k,
+      turn,
+      master,
+      `not finished within ${holdTimeoutMs} ms${unprovenText(change)}`,
+    );
   if (beforeWrite) wake(k, turn, change.since + holdTimeoutMs + 1);
   if (change.phase === 'hold' && !change.sent) {
     change.sent = send(k, turn, link, { kind: 'set-names', names: holdNames });
+  } else if (change.phase === 'await-fencing') {
+    awaitFencing(k, turn, change);
   } else if (change.phase === 'prove' && !change.sent) {
     change.sent = send(k, turn, link, { kind: 'prove-hold' });
   } else if (change.phase === 'flush') {
@@ -175,10 +197,15 @@ export function ingestSyncChange(k: Keeper, turn: Turn, master: Master, arrived:
   if (command.kind === 'set-names' && answer.kind === 'busy') {
     // The configuration files have an error. No setting takes effect until an operator fixes it.
     if (change.phase === 'hold')
-      abandon(k, turn, master, answer.detail ?? 'synchronous_standby_names did not take effect');
+      abandonSyncChange(k, turn, master, answer.detail ?? 'synchronous_standby_names did not take effect');
     else change.sent = false;
-  } else if (change.phase === 'hold' && command.kind === 'set-names') enter(change, 'prove');
-  else if (change.phase === 'prove' && answer.kind === 'proven') {
+  } else if (change.phase === 'hold' && command.kind === 'set-names') {
+    const waits = mustAwaitFencing(k, change.target);
+    enter(change, waits ? 'await-fencing' : 'prove');
+    if (!waits) return;
+    change.since = k.now;
+    note(k, turn, 'awaits-fencing', { waitMs: Math.round(fencingWaitMs(k)) });
+  } else if (change.phase === 'prove' && answer.kind === 'proven') {
     if (answer.proven) {
       change.since = k.now;
       enter(change, 'flush');
@@ -193,7 +220,7 @@ export function ingestSyncChange(k: Keeper, turn: Turn, master: Master, arrived:
   } else if (change.phase === 'write' && answer.kind === 'busy') {
     // Nothing was written. Restore the old setting, so that commits do not wait for a lock in somebody's
     // psql.
-    abandon(k, turn, master, answer.detail ?? 'the registry is locked');
+    abandonSyncChange(k, turn, master, answer.detail ?? 'the registry is locked');
   } else if (change.phase === 'apply' && command.kind === 'set-names') {
     note(k, turn, 'sync-changed', {
       to: describeSync(change.target),

@@ -9,7 +9,7 @@ import { startElection } from '../election/election-round.js';
 import { pollFailoverRequest, revokeAcceptedLoss } from '../election/failover-request.js';
 import { isAskedToPromote } from '../history/ranking.js';
 import { releaseVotes } from '../lease/lease.js';
-import { isTwoNodeAuto } from '../lease/two-nodes.js';
+import { isSurvivorPair } from '../lease/two-nodes.js';
 import {
   isConnected,
   linkOf,
@@ -113,7 +113,7 @@ export function decideStandby(k: Keeper, turn: Turn, role: Standby): void {
     role.suspectAfter = k.now + k.settings.keepaliveTimeMs;
     return;
   }
-  if (isTwoNodeAuto(k)) note(k, turn, 'two-nodes');
+  if (isSurvivorPair(k)) note(k, turn, 'two-nodes');
   startElection(k, turn, 'failover', null, since);
 }
 

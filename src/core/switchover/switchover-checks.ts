@@ -7,7 +7,7 @@ import { formatLsn, type Lsn } from '../formats/lsn.js';
 import { isOtherHistory } from '../history/ranking.js';
 import { neededOf } from '../lease/lease.js';
 import { isInMaintenance, priorityOf } from '../model/plan.js';
-import type { Observation, Registry } from '../model/types.js';
+import type { Observation, Quorum, Registry } from '../model/types.js';
 import {
   minSenderTimeoutMs,
   parseSenderTimeout,
@@ -25,7 +25,7 @@ export interface SwitchoverFacts {
   readonly workerSeen: boolean;
   /** Voters whose votes the master holds. */
   readonly held: ReadonlySet<string>;
-  readonly quorum: 'auto' | 'strict';
+  readonly quorum: Quorum;
 }
 
 export interface SwitchoverCheck {

@@ -16,7 +16,7 @@ import { advanceSequences } from '../../postgres/upkeep/sequences.js';
 import { formatShownSettings } from '../../postgres/voting/worker-settings.js';
 import type { Disk } from '../../process/disk/disk.js';
 import { learnLogFile } from '../../process/log-file.js';
-import type { Settings } from '../../settings/settings.js';
+import { coreSettingsOf, type Settings } from '../../settings/settings.js';
 import { programVersion } from '../../terminal/version.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Next } from './scheduler.js';
@@ -65,7 +65,7 @@ export class Housekeeping {
     const found = await runUpkeep(
       client,
       tidies ? eventRetentionMs : null,
-      isSpare ? null : formatShownSettings(settings),
+      isSpare ? null : formatShownSettings(coreSettingsOf(settings)),
       timeoutMs,
     );
     if (tidies) this.#takeDeleted(found.deletedEvents);

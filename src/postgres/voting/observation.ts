@@ -338,6 +338,7 @@ export function observationOf(row: ObservationRow): Observation {
     birthAgeMs: row.birth_age_ms === null ? 0 : Number(row.birth_age_ms),
     priority: shown?.priority ?? Number(row.priority || 100),
     leaseTtlMs: shown?.leaseTtlMs,
+    fencingWaitMs: shown?.fencingWaitMs,
     replication: replicationOf(row.replication),
     workers: row.workers ?? [],
     ...(row.stopping ? { stopping: row.stopping } : {}),

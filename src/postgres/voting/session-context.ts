@@ -55,6 +55,8 @@ export interface SessionContext {
   refusedSince?: number | undefined;
   /** The node to which this session has given notice. */
   noticeTo: string | null;
+  /** The hand-over that goes with this session's resignation. */
+  handsOver?: string | undefined;
   /** The server was seen out of recovery. That cannot change while the session lasts. */
   isWritable: boolean;
   /**

@@ -59,15 +59,18 @@ async function askForVote(session: SessionContext, { nodes, waitMs = 0 }: VoteRe
   if (left.length > 0) await client.query('select pg_terminate_backend(unnest($1::int[]))', [left]);
   const granted = facts?.holders === 1 && left.length === 0 && (!isPending || (await reloadInVain(session)));
   const hasResigned = facts?.resigned === true;
-  if (!granted) await release(session, { resigns: hasResigned, noticeTo: session.noticeTo });
+  const { handsOver, noticeTo } = session;
+  if (!granted) await release(session, { resigns: hasResigned, handsOver, noticeTo });
   else {
     // The vote replaces the notice: no other worker can renew here while this one holds the vote.
     const signals = [
       ...(hasResigned ? [signalLockKeys(session, 'resigned', session.ownName)] : []),
-      ...(session.noticeTo === null ? [] : [signalLockKeys(session, 'notice', session.noticeTo)]),
+      ...(handsOver === undefined ? [] : [signalLockKeys(session, 'resigned', handsOver)]),
+      ...(noticeTo === null ? [] : [signalLockKeys(session, 'notice', noticeTo)]),
     ];
     await awaitPipeline(signals.map((keys) => client.query(takeBackSql, keys)));
     session.noticeTo = null;
+    session.handsOver = undefined;
   }
   const resigned = nodes.filter((name) =>
     facts?.signals.includes(signalLockKeys(session, 'resigned', name).join(' ')),
@@ -186,21 +189,25 @@ async function reloadInVain({ client }: SessionContext): Promise<boolean> {
  * holder of the vote finds the resignation, and an existing notice has no gap. Null keys lock nothing.
  */
 const releaseSql = `select pg_try_advisory_xact_lock_shared($1::int, $2::int), pg_try_advisory_xact_lock_shared($3::int, $4::int) as bridged,
+  pg_try_advisory_xact_lock_shared($5::int, $6::int),
   pg_advisory_unlock_all(), pg_try_advisory_lock_shared($1::int, $2::int), pg_try_advisory_lock_shared($3::int, $4::int) as noticed,
-  set_config('idle_session_timeout', '0', false)`;
+  pg_try_advisory_lock_shared($5::int, $6::int), set_config('idle_session_timeout', '0', false)`;
 
 export async function release(
   session: SessionContext,
-  { resigns, noticeTo }: Omit<Extract<Command, { kind: 'release' }>, 'kind'>,
+  { resigns, handsOver, noticeTo }: Omit<Extract<Command, { kind: 'release' }>, 'kind'>,
 ): Promise<Answer> {
   const { client } = session;
   const none: (number | null)[] = [null, null];
   const resignation = resigns ? signalLockKeys(session, 'resigned', session.ownName) : none;
   const notice = noticeTo === null ? none : signalLockKeys(session, 'notice', noticeTo);
+  const handOver = handsOver === undefined ? none : signalLockKeys(session, 'resigned', handsOver);
+  session.handsOver = handsOver;
   const [freed, { rows }] = await awaitPipeline([
     client.query<{ bridged: boolean | null; noticed: boolean | null }>(releaseSql, [
       ...resignation,
       ...notice,
+      ...handOver,
     ]),
     client.query<{ left: number }>(
       `select count(*)::int as left from pg_locks where locktype = 'advisory' and objsubid = 1 and pid = pg_backend_pid()`,

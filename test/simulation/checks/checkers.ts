@@ -15,6 +15,7 @@
 
 import { isSameName } from '../../../src/core/formats/standby-names.js';
 import { parseBallotEpoch } from '../../../src/core/history/ballot.js';
+import { areTwoNodes } from '../../../src/core/lease/two-nodes.js';
 import { compareRegistry, holdNames, type Registry } from '../../../src/core/model/types.js';
 import { namesOf } from '../model/configuration.js';
 import type { WalSender } from '../model/replication.js';
@@ -116,7 +117,19 @@ export class Checkers implements ServerWatcher {
     const { voters } = record.row;
     const have = voters.filter((voter) => record.flushedBy.has(voter.name)).length;
     if (have < Math.floor(voters.length / 2) + 1) return;
-    if (this.#isSpreadTooLate(record)) return;
+    if (!this.#isSpreadTooLate(record)) this.#establish(record);
+  }
+
+  /** The master of two nodes binds the cluster to a state of its own as soon as it commits alone under it. */
+  #establishAlone(server: Server): void {
+    const record = rowAt(server.branch, server.end);
+    if (!this.#excuses.hasTieBreak || !record || record.established) return;
+    const { voters, syncNeeded, syncWished, epoch, master } = record.row;
+    if (!areTwoNodes(voters) || syncNeeded > 0 || master !== server.name) return;
+    if (syncWished > 0 || epoch > (this.established?.row.epoch ?? epoch)) this.#establish(record);
+  }
+
+  #establish(record: RowRecord): void {
     record.established = true;
     const newest = this.established;
     if (newest === null || compareRegistry(record.row, newest.row) > 0) {
@@ -204,6 +217,7 @@ export class Checkers implements ServerWatcher {
       this.longestGap = Math.max(this.longestGap, now - this.lastAcknowledged);
     this.lastAcknowledged = now;
     this.acknowledgements += 1;
+    if (by === null) this.#establishAlone(server);
     const newest = this.established;
     if (
       newest !== null &&

@@ -290,10 +290,10 @@ export function endPlannedWork(cluster: Cluster): void {
   }
 }
 
-/** Null if del_node refuses, or if too few nodes would remain for the guarantees. */
+/** Null if del_node refuses, or if fewer nodes would remain than the topology allows. */
 function withoutNode({ topology }: Cluster, row: Registry, name: string): Registry | null {
   const nodes = row.nodes.filter((node) => node.name !== name);
-  const fewest = topology.settings.quorum === 'auto' ? 3 : 2;
+  const fewest = topology.settings.quorum === 'strict' || topology.mayBecomePair ? 2 : 3;
   const isRefused =
     nodes.length === row.nodes.length || nodes.filter(({ kind }) => kind === 'node').length < fewest;
   return isRefused ? null : { ...row, nodes };
@@ -319,8 +319,7 @@ function addNode(cluster: Cluster, place: number, fromReplica: boolean): void {
 }
 
 /**
- * Removes a witness, except from a two-node cluster. There the loss of one node would then be an outage, so
- * an operator would replace the witness instead.
+ * Removes a witness. Most operators of two nodes would replace it instead.
  */
 function delWitness(cluster: Cluster, place: number): void {
   const master = cluster.writable[0];
@@ -328,7 +327,8 @@ function delWitness(cluster: Cluster, place: number): void {
   if (master === undefined || witness === undefined) return;
   changeNodes(master.server, (row) => {
     const nodes = row.nodes.filter(({ name }) => name !== witness.name);
-    const pair = row.nodes.filter(({ kind }) => kind === 'node').length === 2;
+    const pair =
+      !cluster.topology.mayBecomePair && row.nodes.filter(({ kind }) => kind === 'node').length === 2;
     return nodes.length === row.nodes.length || pair ? null : { ...row, nodes };
   });
 }

@@ -53,7 +53,7 @@ export function* runCommand(session: Session, command: Command, context: Backend
       if (server.lockScanMs > 0) yield server.lockScanMs;
       return yield* tryVote(session, context.host, command);
     case 'release':
-      yield* release(session, command.resigns, command.noticeTo);
+      yield* release(session, command.resigns, command.noticeTo, command.handsOver);
       return { kind: 'released', hasNotice: command.noticeTo !== null };
     case 'follow':
       requireRecovery(server, true);

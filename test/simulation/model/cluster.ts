@@ -29,6 +29,8 @@ export interface Topology {
   readonly replicas?: readonly { readonly upstream: string | null; readonly isDelayed: boolean }[];
   /** The zone of each host. The witnesses are in none of them. */
   readonly zones?: readonly string[] | undefined;
+  /** Operators may remove nodes and witnesses until only two voters are left. */
+  readonly mayBecomePair?: boolean;
   /** The synchronous_standby_names in every server's postgresql.conf. */
   readonly desiredSync: string;
   readonly settings: Omit<CoreSettings, 'name' | 'seed'>;
@@ -92,13 +94,14 @@ export class Cluster implements Surroundings {
     this.world = new World(new Random(seed, 1), recording);
     this.network = new Network(this.world, topology.nodes + topology.witnesses, topology.latencyMs);
     const noGuarantees =
-      topology.nodes === 2 && topology.witnesses === 0 && topology.settings.quorum === 'auto';
+      topology.nodes === 2 && topology.witnesses === 0 && topology.settings.quorum === 'survivor';
     this.#seed = seed;
     this.#noGuarantees = noGuarantees;
     this.watcher = new Checkers(
       this.world,
       {
         noGuarantees,
+        hasTieBreak: topology.settings.quorum === 'auto',
         asyncPause: (server) => this.#isExcusedWithSyncOff(server),
         followsFiles: (server) => this.#followsFiles(server),
       },

@@ -90,6 +90,8 @@ export class Host implements Machine {
   readonly mistakes = new Set<Mistake>();
   /** Whether fencing_command succeeds. */
   hookWorks = true;
+  /** What a fencing_command does before it succeeds. Clusters with a majority must be safe if it does nothing. */
+  powerSwitch: ((name: string | null) => void) | null = null;
   /** How long fencing_command takes. Null means a random time. */
   hookMs: number | null = null;
   /** How long a fresh copy takes. Null means a random time. */
@@ -132,6 +134,10 @@ export class Host implements Machine {
 
   get shownLeaseTtlMs(): number | undefined {
     return this.worker === null ? undefined : this.settings.leaseTtlMs;
+  }
+
+  get shownFencingWaitMs(): number | undefined {
+    return this.worker === null ? undefined : this.settings.fencingWaitMs;
   }
 
   get sessionCount(): number {
@@ -242,9 +248,11 @@ export class Host implements Machine {
     const ok = !isFencing || this.hookWorks;
     const detail = ok ? '' : 'exit code 1';
     const usualMs = isFencing || this.settings.poolPauseMs > 0 ? this.world.random.tail(100, 3000) : 0;
-    this.world.after((isFencing ? this.hookMs : null) ?? usualMs, () =>
-      emit({ kind: 'hook-done', hook, event, ok, detail, ran: isFencing }),
-    );
+    const { generation } = this;
+    this.world.after((isFencing ? this.hookMs : null) ?? usualMs, () => {
+      if (isFencing && ok && generation === this.generation) this.powerSwitch?.(call.oldMaster);
+      emit({ kind: 'hook-done', hook, event, ok, detail, ran: isFencing });
+    });
   }
 
   /** Delivers a notification from the master's registry. */

@@ -15,6 +15,7 @@ export interface Machine {
   paused: boolean;
   /** The lease_ttl that the worker publishes on its server. */
   readonly shownLeaseTtlMs?: number | undefined;
+  readonly shownFencingWaitMs?: number | undefined;
 }
 
 export type Path = 'up' | 'drop' | 'reject';

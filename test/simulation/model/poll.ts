@@ -109,6 +109,7 @@ function observe(session: Session, registry: Registry | null, ballot: number, ad
     birthAgeMs: server.clock.ageMs(server.bornAt),
     priority: configuration.priority,
     leaseTtlMs: server.machine.shownLeaseTtlMs,
+    fencingWaitMs: server.machine.shownFencingWaitMs,
     replication: server.senders.map((sender) => ({
       name: sender.name,
       state: sender.state,

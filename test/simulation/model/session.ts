@@ -29,6 +29,7 @@ export class Session {
   locked = false;
   /** The session holds its worker's resignation lock. */
   resigned = false;
+  handsOver: string | undefined;
   /** The node against which this session holds a notice lock. */
   noticeTo: string | null = null;
   /** idle_session_timeout in ms of true time. 0 disables it. */

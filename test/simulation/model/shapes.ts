@@ -80,6 +80,7 @@ export function shapedSettings(
     startupGraceMs: settings.startupGraceMs,
     shutdownTimeoutMs: settings.shutdownTimeoutMs,
     fencingCommand: settings.fencingCommand,
+    fencingWaitMs: settings.fencingWaitMs,
     poolPauseMs: settings.poolPauseMs,
     warmMs: settings.warmMs,
     seed,

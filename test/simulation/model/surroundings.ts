@@ -22,6 +22,8 @@ export interface ServerWatcher {
 export interface Excuses {
   /** Two nodes without a witness have neither S1 nor S2. */
   readonly noGuarantees: boolean;
+  /** The master of two nodes may go on alone. */
+  readonly hasTieBreak: boolean;
   /**
    * Sync is off, and neither the server's worker nor its guard could act just now (docs/internals/gaps.md).
    */

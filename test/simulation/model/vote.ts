@@ -40,14 +40,17 @@ export function* tryVote(
   for (const other of left) server.endSession(other, 'cut', 'ended by its worker');
   const granted = got && isOnlyHolder && left.length === 0 && isInForce(session);
   const resigned = nodes.filter((name) =>
-    [...server.sessions].some((other) => other !== session && other.owner === name && other.resigned),
+    [...server.sessions].some(
+      (other) => other !== session && other.resigned && [other.owner, other.handsOver].includes(name),
+    ),
   );
   if (!granted) {
     yield null;
-    yield* release(session, session.resigned, session.noticeTo);
+    yield* release(session, session.resigned, session.noticeTo, session.handsOver);
   } else if (session.resigned || session.noticeTo !== null) {
     yield null;
     session.resigned = false;
+    session.handsOver = undefined;
     session.noticeTo = null;
   }
   return { kind: 'vote', granted, birthAgeMs, resigned };
@@ -94,7 +97,13 @@ export function isUnderNotice(
   return false;
 }
 
-export function* release(session: Session, resigns: boolean, noticeTo: string | null): Generator<null, void> {
+export function* release(
+  session: Session,
+  resigns: boolean,
+  noticeTo: string | null,
+  handsOver?: string,
+): Generator<null, void> {
+  session.handsOver = handsOver;
   session.resigned = resigns;
   session.noticeTo = noticeTo;
   session.server.unlock(session);

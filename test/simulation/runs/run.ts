@@ -18,6 +18,7 @@ import {
   scheduleOperators,
   withResets,
 } from '../faults/operators.js';
+import { asPair, drawPowerSwitches } from '../faults/pairs.js';
 import { withPermitFaults } from '../faults/permit-plan.js';
 import { bringBack } from '../faults/witness-faults.js';
 import { withZoneFaults, withZones } from '../faults/zone-faults.js';
@@ -98,7 +99,6 @@ export function topologyOf(seed: number): Topology {
     nodes,
     witnesses,
     desiredSync: random.pick(syncSettings),
-    // With two nodes, `auto` would give no guarantees while the only witness is being replaced.
     settings: {
       ...defaultSettings,
       ...pace,
@@ -131,7 +131,10 @@ export function run(options: RunOptions): RunResult {
   const topology =
     options.topology ??
     withZones(
-      withSyncMode(asInstalled(topologyOf(seed), new Random(seed, 46)), new Random(seed, 31)),
+      withSyncMode(
+        asInstalled(asPair(topologyOf(seed), new Random(seed, 120)), new Random(seed, 46)),
+        new Random(seed, 31),
+      ),
       new Random(seed, 62),
     );
   const cluster = new ClusterClass(topology, seed, options.workerClass, options.recording ?? false);
@@ -144,6 +147,7 @@ export function run(options: RunOptions): RunResult {
   }
   if (options.topology === undefined) drawPriorities(cluster, new Random(seed, 8));
   if (options.topology === undefined) drawGates(cluster, seed);
+  if (topology.settings.fencingWaitMs !== undefined) drawPowerSwitches(cluster, new Random(seed, 121));
   options.prepare?.(cluster);
   const random = new Random(seed, 3);
   const failoverMs = failoverTimeMs({ ...topology.settings, name: '', seed: 1 });

@@ -142,8 +142,7 @@ function majorityFix(after: ClusterPoll, zone: string): string {
   const { registry } = after;
   const lost = votersIn(registry, zone);
   const away = registry.voters.filter(({ name }) => !lost.includes(name) && answerOf(after, name) === null);
-  const missing =
-    majorityOf(registry.voters, 'strict') - (registry.voters.length - lost.length - away.length);
+  const missing = majorityOf(registry.voters) - (registry.voters.length - lost.length - away.length);
   const comeBack = `bring back ${missing < away.length ? `${missing} of ` : ''}${away.map(({ name }) => name).join(', ')}`;
   return 2 * lost.length < registry.voters.length
     ? comeBack
