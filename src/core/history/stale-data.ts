@@ -3,7 +3,7 @@
  * meanwhile, so the cluster state in those data may promise commits that they lack.
  */
 
-import { compareRegistry, type Observation, type Registry } from '../model/types.js';
+import { compareRegistry, isDegraded, type Observation, type Registry } from '../model/types.js';
 
 /** What an election has gathered around its candidate. */
 export interface Evidence {
@@ -29,6 +29,5 @@ export function hasCaughtUp(name: string, ours: Observation, master: Observation
   const senders = master.replication.filter((row) => row.name === name);
   if (senders.length === 0 || senders.some(({ state }) => state !== 'streaming')) return false;
   if (ours.timeline !== master.timeline || ours.registry === null || master.registry === null) return false;
-  const isDegraded = master.registry.syncWished > 0 && master.registry.syncNeeded === 0;
-  return !isDegraded || compareRegistry(ours.registry, master.registry) >= 0;
+  return !isDegraded(master.registry) || compareRegistry(ours.registry, master.registry) >= 0;
 }

@@ -5,6 +5,8 @@
  */
 
 import { linkOf, ownLink, votersOf } from '../links/links.js';
+import { due, type Turn } from '../links/turn.js';
+import type { Master } from '../model/master-state.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { holdNames, isDegraded, type Registry } from '../model/types.js';
@@ -21,6 +23,7 @@ export function ingestFencingWindow(k: Keeper, { voter, sentAt, answer }: Arrive
   const { registry, inRecovery, names, fencingWaitMs = 0, isRemembered } = answer.observation;
   const waits =
     registry?.master === voter &&
+    isRegistered(registry, k.settings.name) &&
     !isDegraded(registry) &&
     !inRecovery &&
     !isRemembered &&
@@ -46,14 +49,31 @@ export function mayStartFencing({ settings, registry, fencingWindow, own, now }:
   );
 }
 
+function isRegistered({ nodes }: Registry, name: string): boolean {
+  return nodes.some((node) => node.name === name);
+}
+
+function standbyOf(k: Keeper): string {
+  return votersOf(k).find(({ name }) => name !== k.settings.name)?.name ?? '';
+}
+
 /** How long this master must show the commit hold before it records that it goes on alone; 0 = not at all. */
 export function fencingWaitMs(k: Keeper): number {
-  if (!areTwoNodes(votersOf(k))) return 0;
-  const standby = votersOf(k).find(({ name }) => name !== k.settings.name)?.name ?? '';
+  if (k.registry === null || !areTwoNodes(votersOf(k)) || isDegraded(k.registry)) return 0;
+  const standby = standbyOf(k);
   const isOut = (registry: Registry | null | undefined): boolean =>
-    !!registry &&
-    (isInMaintenance(registry, standby) || !registry.nodes.some(({ name }) => name === standby));
+    !!registry && (isInMaintenance(registry, standby) || !isRegistered(registry, standby));
   // A standby that knows that it may not stand runs no command.
   if ([ownLink(k), linkOf(k, standby)].every((link) => isOut(link?.observation?.registry))) return 0;
   return Math.max(k.settings.fencingWaitMs ?? 0, k.formerFencingWaitEndsAt - k.now, 0);
+}
+
+/**
+ * True while a standby that does not know of its removal may still fence this master. As the only voter, the master
+ * would come back beside it. The removal closes the standby's window as the commit hold does.
+ */
+export function awaitsRemovedStandby(k: Keeper, turn: Turn, m: Master): boolean {
+  const waitMs = k.registry === null || isRegistered(k.registry, standbyOf(k)) ? 0 : fencingWaitMs(k);
+  m.removalSeenAt = waitMs === 0 ? null : (m.removalSeenAt ?? k.now);
+  return m.removalSeenAt !== null && !due(k, turn, m.removalSeenAt + waitMs);
 }

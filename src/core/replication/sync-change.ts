@@ -12,7 +12,7 @@ import { due, isIdle, note, send, type Turn, wake } from '../links/turn.js';
 import type { SyncState } from '../model/effects.js';
 import type { DesiredSync, Master, SyncChange } from '../model/master-state.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import { holdNames, isDegraded } from '../model/types.js';
+import { holdNames } from '../model/types.js';
 import { isConfirmed } from './confirmation.js';
 import {
   awaitFlush,
@@ -54,7 +54,7 @@ export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: Syn
 }
 
 function mustAwaitFencing(k: Keeper, { needed, wished }: SyncState): boolean {
-  return needed === 0 && wished > 0 && !isDegraded(registryOf(k)) && fencingWaitMs(k) > 0;
+  return needed === 0 && wished > 0 && fencingWaitMs(k) > 0;
 }
 
 /** Gives the standby its time to power this host off. */

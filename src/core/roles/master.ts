@@ -8,6 +8,7 @@ import { streamsFrom } from '../detection/suspicion.js';
 import { claimUnderHold, enterReclaim, startElection } from '../election/election-round.js';
 import { releaseVotesForRejoins } from '../election/new-epoch.js';
 import { isOtherHistory, isSettled } from '../history/ranking.js';
+import { awaitsRemovedStandby } from '../lease/fencing-window.js';
 import {
   canSpare,
   hasLease,
@@ -40,7 +41,14 @@ import type { KeeperEvent } from '../model/events.js';
 import type { Master } from '../model/master-state.js';
 import { isInMaintenance, openRequest } from '../model/plan.js';
 import type { Arrived, Keeper, Link } from '../model/state.js';
-import { failoverTimeMs, holdNames, isOnThisHistory, type Observation, type Voter } from '../model/types.js';
+import {
+  failoverTimeMs,
+  holdNames,
+  isDegraded,
+  isOnThisHistory,
+  type Observation,
+  type Voter,
+} from '../model/types.js';
 import { probeLogins } from '../own-server/logins.js';
 import {
   enterDown,
@@ -136,6 +144,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   decideSenders(k, turn, m);
   if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.observation);
   m.holdProven = false;
+  if (awaitsRemovedStandby(k, turn, m)) return;
   decideSync(k, turn, m, own.observation);
   decideMembership(k, turn, m);
 }
@@ -330,9 +339,13 @@ function noteStreaming(k: Keeper, m: Master, observation: Observation): void {
 export function masterState(k: Keeper, m: Master): string {
   if (m.usesPermit) return 'master:ready';
   const { registry } = k;
-  const isDegraded = registry !== null && registry.syncWished > 0 && registry.syncNeeded === 0;
   // Under the commit hold, commits wait even when sync is degraded.
-  if (isDegraded && registry.voters.length > 1 && ownLink(k).observation?.names !== holdNames)
+  if (
+    registry !== null &&
+    isDegraded(registry) &&
+    registry.voters.length > 1 &&
+    ownLink(k).observation?.names !== holdNames
+  )
     return 'master:async';
   for (const row of ownLink(k).observation?.replication ?? []) {
     if (row.state !== 'streaming' || linkOf(k, row.name) === undefined) continue;

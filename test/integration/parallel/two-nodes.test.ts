@@ -1,4 +1,4 @@
-/** Two real servers without a witness: what quorum = auto does and reports, and what strict refuses to do. */
+/** Two real servers without a witness: with a fencing_command, and with each value of quorum. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ async function bringBack(node: TestNode): Promise<void> {
   node.worker.start();
 }
 
-describe('two nodes, quorum = auto', { concurrency: false }, () => {
+describe('two nodes with a fencing_command', { concurrency: false }, () => {
   let two: FailoverCluster;
   const file = (name: string) => join(two.cluster.folder, name);
   const fenced = () =>
@@ -43,6 +43,7 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
       settings: {
         'pg_keeper.fencing_command':
           'test ! -e %d/../../broken && echo %n %o "$(date +%%s%%3N)" >> %d/../../fenced',
+        'pg_keeper.command_timeout': '3s',
         'pg_keeper.startup_grace': '3s',
       },
     });
@@ -59,26 +60,8 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
     return found;
   };
 
-  step('status, check, explain, the log and the events say that no guarantee is kept', async () => {
-    const master = await two.master();
-    for (const { worker } of two.cluster.nodes) await worker.untilDecision('two-nodes');
-    for (const node of two.cluster.nodes) {
-      const on = ['-d', node.server.conninfo()];
-      for (const [command, text] of [
-        ['status', /^! two nodes without a witness: no majority is possible/m],
-        ['check', /two nodes without a witness: no majority is possible/],
-        ['explain', /Warning: two nodes without a witness: no majority is possible/],
-      ] as const)
-        assert.match((await pgkeeper([command, ...on])).out, text, `${command} on ${node.name}`);
-    }
-    await until('the two-nodes event is stored', async () => {
-      const rows = await master.server.query(`select from pgkeeper.events where code = 'two-nodes'`);
-      return rows.length > 0;
-    });
-  });
-
   step(
-    'the master degrades T after losing its standby, and is synchronous again when it returns',
+    'the master degrades after the time for fencing, never runs the command, and is synchronous again when it returns',
     async () => {
       const master = await two.master();
       const standby = other(master);
@@ -88,9 +71,10 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
       await master.worker.untilDecision('went-async', wall);
       // T counts from the last answered poll, which can be one heartbeat before the loss.
       assert.ok(
-        performance.now() - since >= failoverTimeMs - keepaliveMs,
-        'the master waited T for the standby',
+        performance.now() - since >= 2.5 * failoverTimeMs + 3000 - keepaliveMs,
+        'the master waited T for the standby, and then 1.5 T and command_timeout',
       );
+      assert.deepEqual(fenced(), []);
       await two.untilWriting();
       assert.equal((await registryOf(master)).syncNeeded, 0);
       await assert.rejects(
@@ -112,35 +96,27 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
     },
   );
 
-  step(
-    'T after the last contact with a lost master, fencing_command runs and the standby is promoted',
-    async () => {
-      const old = await two.master();
-      const next = other(old);
-      await two.untilAllVote(old.name);
-      const [wall, since] = [Date.now(), performance.now()];
-      await losePower(old);
-      const taken = await two.untilTakenOver(old, since);
-      assert.equal(taken.name, next.name);
-      const first = two.writer.firstSince(since, old.name);
-      assert.ok(
-        (first?.at ?? 0) - since >= failoverTimeMs - keepaliveMs,
-        'the standby waited T, because a refused connection may be a network fault',
-      );
-      const promoting = await next.worker.untilDecision('promoting', wall);
-      const ran = fenced().map((line) => line.split(' '));
-      assert.deepEqual(
-        ran.map((fields) => fields.slice(0, 2)),
-        [[next.name, old.name]],
-      );
-      assert.ok(Number(ran[0]?.[2]) <= promoting.time, 'the command had succeeded before the promotion');
-      await two.untilWriting();
-      await bringBack(old);
-      await two.cluster.untilSettled(next.name);
-      await two.assertNothingLost(next);
-      two.assertNoOverlap(since);
-    },
-  );
+  step('after the loss of the master, fencing_command runs and the standby is promoted', async () => {
+    const old = await two.master();
+    const next = other(old);
+    await two.untilAllVote(old.name);
+    const [wall, since] = [Date.now(), performance.now()];
+    await losePower(old);
+    const taken = await two.untilTakenOver(old, since);
+    assert.equal(taken.name, next.name);
+    const promoting = await next.worker.untilDecision('promoting', wall);
+    const ran = fenced().map((line) => line.split(' '));
+    assert.deepEqual(
+      ran.map((fields) => fields.slice(0, 2)),
+      [[next.name, old.name]],
+    );
+    assert.ok(Number(ran[0]?.[2]) <= promoting.time, 'the command had succeeded before the promotion');
+    await two.untilWriting();
+    await bringBack(old);
+    await two.cluster.untilSettled(next.name);
+    await two.assertNothingLost(next);
+    two.assertNoOverlap(since);
+  });
 
   step("if only the master's server crashes, its worker restarts it and no commit is lost", async () => {
     const old = await two.master();
@@ -156,7 +132,7 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
     two.assertNoOverlap(since);
   });
 
-  step('the standby is not promoted while fencing_command fails', async () => {
+  step('after a failed fencing_command, the standby waits for the command that it names', async () => {
     const old = await two.master();
     const next = other(old);
     await two.untilAllVote(old.name);
@@ -164,15 +140,40 @@ describe('two nodes, quorum = auto', { concurrency: false }, () => {
     const [wall, since] = [Date.now(), performance.now()];
     await losePower(old);
     await next.worker.untilDecision('fencing-command-failed', wall, 60_000);
+    const { msg } = await next.worker.untilDecision('no-tie-break', wall, 60_000);
+    // By now the master could have committed alone.
+    rmSync(file('broken'));
     await delay(2 * failoverTimeMs);
     assert.ok(!reasonsOf(next, wall).includes('promoting'));
     assert.equal(await inRecovery(next), true);
     assert.equal(two.writer.firstSince(since, old.name), null, 'no node accepted a write');
-    rmSync(file('broken'));
+    const command = /run: pgkeeper (.*)$/.exec(msg)?.[1]?.split(' ') ?? [];
+    const forced = await pgkeeper([...command, '--yes', '-d', next.server.conninfo()]);
+    assert.equal(forced.code, 0, forced.out + forced.err);
     assert.equal((await two.untilTakenOver(old, since)).name, next.name);
-    await bringBack(old);
-    await two.cluster.untilSettled(next.name);
     await two.assertNothingLost(next);
+  });
+});
+
+describe('two nodes, quorum = survivor', { concurrency: false }, () => {
+  let two: FailoverCluster;
+
+  before(async () => {
+    two = await FailoverCluster.create({ nodes: 2, syncNames, settings: { 'pg_keeper.quorum': 'survivor' } });
+  });
+
+  after(async () => {
+    await two.remove();
+  });
+
+  stepsOn(() => two)('the workers warn of two masters, and the standby replaces a lost host', async () => {
+    const old = two.node('n1');
+    for (const { worker } of two.cluster.nodes) await worker.untilDecision('two-nodes');
+    assert.match((await pgkeeper(['check', '-d', old.server.conninfo()])).out, /two\s+masters/);
+    await two.untilAllVote('n1');
+    const since = performance.now();
+    await losePower(old);
+    await two.assertNothingLost(await two.untilTakenOver(old, since));
   });
 });
 

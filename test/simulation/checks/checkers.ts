@@ -72,6 +72,8 @@ export class Checkers implements ServerWatcher {
   readonly #excuses: Excuses;
   /** Promotions, and claims that have written their cluster state. */
   readonly #elected: { readonly epoch: number; readonly branch: Branch }[] = [];
+  /** A standby that fences its master may lack this state, like the commits under it. */
+  #switchedOffAlone: RowRecord | null = null;
   readonly #acked = new Set<Branch>();
   readonly #recordOf = new WeakMap<Registry, RowRecord>();
   readonly #serverNamed: (name: string) => Server | undefined;
@@ -126,14 +128,17 @@ export class Checkers implements ServerWatcher {
     if (!this.#excuses.hasTieBreak || !record || record.established) return;
     const { voters, syncNeeded, syncWished, epoch, master } = record.row;
     if (!areTwoNodes(voters) || syncNeeded > 0 || master !== server.name) return;
-    if (syncWished > 0 || epoch > (this.established?.row.epoch ?? epoch)) this.#establish(record);
+    const before = this.established?.row ?? record.row;
+    const isSwitchedOff = syncWished === 0 && before.syncWished > 0 && epoch === before.epoch;
+    if (isSwitchedOff) this.#switchedOffAlone = record;
+    if (syncWished > 0 || isSwitchedOff || epoch > before.epoch) this.#establish(record);
   }
 
   #establish(record: RowRecord): void {
     record.established = true;
     const newest = this.established;
     if (newest === null || compareRegistry(record.row, newest.row) > 0) {
-      if (newest !== null && !this.#includes(record.branch, record.lsn, newest))
+      if (newest !== null && !this.#keeps(record.branch, record.lsn, newest))
         this.#violateUnlessExempt(
           'S3',
           `cluster state ${rowName(record.row)} was established without ${rowName(newest.row)} in its history`,
@@ -180,6 +185,10 @@ export class Checkers implements ServerWatcher {
       each.flushedBy.add(server.name);
       this.#checkEstablished(each);
     }
+  }
+
+  #keeps(branch: Branch, end: number, established: RowRecord): boolean {
+    return established === this.#switchedOffAlone || this.#includes(branch, end, established);
   }
 
   /** Whether this history contains the record, directly or through a cluster state adopted from a witness. */
@@ -312,7 +321,7 @@ export class Checkers implements ServerWatcher {
     const isSyncOn = (this.established?.row.syncWished ?? 0) > 0 && (basis?.syncWished ?? 0) > 0;
     this.#noCommitMissing(server.branch, server.end, isSyncOn, `on ${server.name} ${when}`);
     const row = this.established;
-    if (row !== null && !this.#includes(server.branch, server.end, row))
+    if (row !== null && !this.#keeps(server.branch, server.end, row))
       this.#violateUnlessExempt(
         'S3',
         `established cluster state ${rowName(row.row)} is missing on ${server.name} ${when}`,

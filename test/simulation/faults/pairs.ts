@@ -1,6 +1,7 @@
 /** Clusters of two voters with quorum = auto, and their power switches. */
 import type { Cluster, Topology } from '../model/cluster.js';
 import type { Random } from '../model/random.js';
+import { boot } from './process-faults.js';
 
 /**
  * Two of three clusters with two nodes have no witness, and half of those with three nodes may shrink to two voters.
@@ -23,13 +24,14 @@ export function asPair(topology: Topology, random: Random): Topology {
 }
 
 /** The command powers the old master's host off. It boots again after `offMs`. */
-export function installPowerSwitches({ hosts, world }: Cluster, offMs: () => number): void {
+export function installPowerSwitches(cluster: Cluster, offMs: () => number): void {
+  const { hosts, world } = cluster;
   for (const host of hosts)
     host.powerSwitch = (name) => {
       const target = hosts.find((one) => one.name === name);
       if (!target?.powered) return;
       target.powerOff();
-      world.after(offMs(), () => target.powerOn());
+      world.after(offMs(), () => boot(cluster, target));
     };
 }
 

@@ -240,7 +240,11 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'the two-node quorum rule applies while the only witness is replaced',
-    replacements: one('core/lease/lease.js', 'isPair ?', 'true ?'),
+    replacements: one(
+      'core/lease/lease.js',
+      "'survivor' && isPair(registry)",
+      "'survivor' && areTwoNodes(registry.voters)",
+    ),
     scenario: 'I1 the only witness',
     caughtBy: ['S1', 'S3'],
   },

@@ -20,6 +20,7 @@ import { replacedMasters } from './1-one-lease/replaced-masters.js';
 import { resignations } from './1-one-lease/resignations.js';
 import { staleNotices } from './1-one-lease/stale-notices.js';
 import { stoppedMasters } from './1-one-lease/stopped-masters.js';
+import { twoNodes } from './1-one-lease/two-nodes.js';
 import { unnoticedPromotions } from './1-one-lease/unnoticed-promotions.js';
 import { unreachableMasters } from './1-one-lease/unreachable-masters.js';
 import { unseenRenewals } from './1-one-lease/unseen-renewals.js';
@@ -125,6 +126,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...resignations,
     ...staleNotices,
     ...stoppedMasters,
+    ...twoNodes,
     ...unnoticedPromotions,
     ...unreachableMasters,
     ...unseenRenewals,

@@ -257,7 +257,7 @@ export const leaseEnds: readonly Scenario[] = [
   {
     name: 'I25 two nodes alone in a cluster have both become master, and see each other again',
     why: 'no majority decides between them: the newer epoch does',
-    setting: { nodes: 2, names: '' },
+    setting: { nodes: 2, names: '', settings: { quorum: 'survivor' } },
     script(stage) {
       stage.cut('n1', 'n2');
       stage.until('both take writes', () => stage.cluster.writable.length === 2);

@@ -256,7 +256,7 @@ export const witnesses: readonly Scenario[] = [
   {
     name: 'I1 the only witness of two nodes is replaced, and the nodes are cut off from each other meanwhile',
     why: 'a cluster that briefly has two voters is no two-node cluster, so neither node is a majority',
-    setting: { nodes: 2, witnesses: 1, names: '' },
+    setting: { nodes: 2, witnesses: 1, names: '', settings: { quorum: 'survivor' } },
     script(stage) {
       stage.writeAll();
       stage.at('n1', 'voter-removed', () => {

@@ -80,7 +80,11 @@ const cutWhileN3Moves: Pick<Scenario, 'script' | 'without'> = {
   },
   without: {
     rule: 'only a cluster that has two nodes is a pair',
-    replacements: one('core/lease/lease.js', 'isPair ?', 'true ?'),
+    replacements: one(
+      'core/lease/lease.js',
+      "'survivor' && isPair(registry)",
+      "'survivor' && areTwoNodes(registry.voters)",
+    ),
     shows: /S1|S4/,
   },
 };
@@ -177,15 +181,21 @@ export const voterChanges: readonly Scenario[] = [
   },
   {
     name: 'I1 one of three nodes gets a new address before it is there, and the other two are cut off from each other',
-    why: 'a cluster that briefly has two voters must not act as a two-node cluster, which keeps no guarantee',
-    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    why: 'a cluster that briefly has two voters must not act as a pair with quorum = survivor',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)', settings: { quorum: 'survivor' } },
     ...cutWhileN3Moves,
   },
   {
     name: 'I1 sync off: one of three nodes gets a new address before it is there, and the other two are cut off from each other',
-    why: 'a cluster that briefly has two voters must not act as a two-node cluster, which keeps no guarantee',
-    setting: { nodes: 3, names: '' },
+    why: 'a cluster that briefly has two voters must not act as a pair with quorum = survivor',
+    setting: { nodes: 3, names: '', settings: { quorum: 'survivor' } },
     ...cutWhileN3Moves,
+  },
+  {
+    name: 'I39 one of three nodes gets a new address before it is there, and the other two are cut off from each other',
+    why: 'the cluster briefly has two voters',
+    setting: { nodes: 3, names: 'ANY 1 (n1, n2, n3)' },
+    script: cutWhileN3Moves.script,
   },
   {
     name: 'I16 one standby is down, and the conninfo of the other one gets a hostaddr',

@@ -5,7 +5,7 @@ import { one, type Scenario, type Without } from '../scenario.js';
 import type { Setting } from '../setting.js';
 import type { Stage } from '../stage.js';
 
-const pair: Setting = { nodes: 2, names: 'ANY 1 (*)', settings: { quorum: 'auto' } };
+const pair: Setting = { nodes: 2, names: 'ANY 1 (*)', settings: { quorum: 'survivor' } };
 
 function without(rule: string, find: string): Without {
   return { rule, replacements: one('core/history/stale-data.js', find, 'true'), shows: /becomes master/ };

@@ -46,7 +46,7 @@ export const strictMode: readonly Scenario[] = [
   {
     name: 'S6 one of two nodes with quorum = auto does not commit alone',
     why: 'each node is a majority by itself, so both become master in a partition',
-    setting: { ...pair, witnesses: 0, settings: { syncMode: 'strict', quorum: 'auto' } },
+    setting: { ...pair, witnesses: 0, settings: { syncMode: 'strict', quorum: 'survivor' } },
     script(stage) {
       stage.cut('n1', 'n2');
       stage.untilDecision('n2', 'master-ready');
