@@ -21,7 +21,7 @@ tests:
           - exp_labels: { severity: critical, code: no-master, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no master.'
-              description: 'Writes fail. Run pgkeeper explain on any node to see why no standby has taken over.'
+              description: 'Writes fail. Run pgkeeper explain on any node to see why no standby has taken over. With only two nodes, if the host of the master is down for good, run: pgkeeper failover STANDBY --accept-data-loss'
 
   - name: a master without its lease has its own alert, and is not missing
     interval: 1m

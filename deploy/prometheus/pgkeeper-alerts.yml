@@ -56,7 +56,7 @@ groups:
           code: no-master
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has no master.'
-          description: 'Writes fail. Run pgkeeper explain on any node to see why no standby has taken over.'
+          description: 'Writes fail. Run pgkeeper explain on any node to see why no standby has taken over. With only two nodes, if the host of the master is down for good, run: pgkeeper failover STANDBY --accept-data-loss'
 
       - alert: PgkeeperMasterWithoutLease
         expr: max by (cluster_name) (pgkeeper_master_without_lease) == 1

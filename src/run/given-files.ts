@@ -6,6 +6,7 @@ import { readConfigurationFile } from '../process/configuration-file.js';
 import { reservedNameProblem } from '../settings/cluster/names.js';
 import { isOn } from '../settings/cluster/needs.js';
 import { testLoad } from '../settings/hba/test-load.js';
+import { parseSetting, settingsTable } from '../settings/settings.js';
 import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
 import { fileText } from '../setup/host/marked-block.js';
 import type { SettingValues } from '../setup/host/options.js';
@@ -31,7 +32,7 @@ import { reasonOf } from './tasks.js';
 
 const methodVariable = 'POSTGRES_HOST_AUTH_METHOD';
 const fixedNames =
-  /^(port|data_directory|(config|hba|ident)_file|pg_keeper\.(node_name|conninfo|quorum|data_directory))$/;
+  /^(port|data_directory|(config|hba|ident)_file|pg_keeper\.(node_name|conninfo|data_directory))$/;
 
 export function readSettings(options: RunOptions): GivenSettings {
   const { settingsFile } = options;
@@ -48,9 +49,13 @@ function withFlags(inFile: SettingValues, { settings, malformedSet }: RunOptions
     const problem = fixedNames.test(name)
       ? `pgkeeper run decides ${name}; leave it out`
       : reservedNameProblem(name);
-    if (problem !== null && !(name === 'pg_keeper.quorum' && given[name] === 'strict'))
-      throw wrongUsage(problem);
+    if (problem !== null) throw wrongUsage(problem);
   }
+  // A cluster that grows or shrinks passes through two voters.
+  if (parseSetting(settingsTable.quorum, given['pg_keeper.quorum']) === 'survivor')
+    throw wrongUsage(
+      'pg_keeper.quorum = survivor can give two masters, so pgkeeper run refuses it; leave it out',
+    );
   return { inFile, given };
 }
 
@@ -79,7 +84,7 @@ export async function validateSettings(
   const { folder, options, owner, binDirectory } = place;
   if (Object.keys(settings.given).length > 0)
     await refuseBadSettings({ ...settings.given, 'pg_keeper.node_name': 'trial' }, owner, binDirectory);
-  const { 'pg_keeper.quorum': _, ...given } = settings.given;
+  const { given } = settings;
   const others = otherSettings(folder);
   const trial = {
     owner,

@@ -120,8 +120,6 @@ function defaultsOf(
     ...(peerCaFile === undefined ? {} : { 'pg_keeper.replication_tls': 'registered' }),
     'pg_keeper.log_format': 'text',
     'pg_keeper.http_listen': httpListen,
-    // Two nodes that each go on alone would be two masters, and a cluster that grows or shrinks passes through two.
-    'pg_keeper.quorum': 'strict',
   };
 }
 

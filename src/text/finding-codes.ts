@@ -100,7 +100,7 @@ export const findingCodes: CodeTable = {
   ],
   'two-strict-nodes': [
     'With two nodes and `quorum = strict`, writes stop when either node fails.',
-    'Add a third node or a [witness](witness.md).',
+    'Add a third node or a [witness](witness.md), or run `pgkeeper set pg_keeper.quorum=auto`. See [Run two nodes](two-nodes.md).',
   ],
   'foreign-witness': [
     'An unexpected server answers at the address of a witness (a server that only votes).',

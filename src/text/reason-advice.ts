@@ -406,8 +406,8 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'next-master': ['The message says which standby would take over if the master failed.', null],
   'two-nodes': [
-    'You have set `quorum = survivor` for two nodes, so a network split can result in two masters and lost data.',
-    'Run `pgkeeper set pg_keeper.quorum=auto`, or add a [witness](witness.md). See [Run two nodes](two-nodes.md).',
+    "The cluster has two nodes and no witness (a server that only votes). If the master's host is lost, you must run the failover yourself. With `quorum = survivor` the standby takes over by itself, but a network split can result in two masters and lost data.",
+    'Add a [witness](witness.md), or set `fencing_command` on both nodes. See [Run two nodes](two-nodes.md).',
   ],
   'foreign-server': [
     "An unexpected server answers at a node's address, so pgkeeper ignores that node.",

@@ -189,7 +189,7 @@ export function standbyNamed(cluster: ClusterPoll, target: string): NodePoll {
   return node;
 }
 
-function formatLines(prediction: Prediction): readonly string[] {
+export function formatLines(prediction: Prediction): readonly string[] {
   const { target, gone, awaited, last_master: master } = prediction;
   const [timeline, lsn] = prediction.received.split(':');
   const lines = [
@@ -210,7 +210,8 @@ function formatLines(prediction: Prediction): readonly string[] {
     lines.push(
       `Acknowledged commits that are on ${awaited.join(' or ')} but not on ${target} would be lost. Their number is unknown.`,
     );
-  if (prediction.majority_lost)
+  if (prediction.lacks_tie_break) lines.push(...lostPartnerLines(prediction));
+  else if (prediction.majority_lost)
     lines.push(
       `No majority: ${gone.join(', ')} would be removed from the cluster. Never start them with their old data while they cannot reach ${target}: they could form a majority and elect a second master.`,
     );
@@ -225,6 +226,25 @@ function formatLines(prediction: Prediction): readonly string[] {
   else if (prediction.loses_sync)
     lines.push(`No standby is left: new commits would be on ${target} alone, until a standby is added.`);
   return lines.map((line) => wrapped(line, '  '));
+}
+
+function lostPartnerLines({
+  target,
+  gone,
+  awaited,
+  lacks_commits,
+  loses_sync,
+}: Prediction): readonly string[] {
+  const other = gone.join(', ');
+  const otherwise = !loses_sync
+    ? ' Synchronous replication is off, so the last commits can be lost in any case.'
+    : awaited.length === 0 && lacks_commits === null
+      ? ' Otherwise no acknowledged commit is lost.'
+      : '';
+  return [
+    `If ${other} has gone on alone as master, as it does after a network failure, its commits since then would be lost.${otherwise}`,
+    `${other} would be removed from the cluster. Never start it with its old data while it cannot reach ${target}: it could be a second master.`,
+  ];
 }
 
 const pollEveryMs = 200;

@@ -3,6 +3,8 @@
 import type pg from 'pg';
 import { gateGuardsSql } from '../../core/formats/restore-command.js';
 import { isManualPromotion } from '../../core/history/ranking.js';
+import { isPair } from '../../core/lease/lease.js';
+import { handOverName } from '../../core/lease/two-nodes.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { backstopFor, queryWithTimeout, usesWalSender } from '../../postgres/client/connect.js';
@@ -51,6 +53,7 @@ import { archiverStateSql } from '../../postgres/upkeep/archiver.js';
 import { overloadedSql } from '../../postgres/voting/overload-lock.js';
 import { observeBy } from '../../postgres/voting/poll.js';
 import { isVoteLockSql } from '../../postgres/voting/vote-lock.js';
+import { signalLockKeys } from '../../postgres/voting/votes.js';
 import {
   type Neighbours,
   neighboursSql,
@@ -107,6 +110,8 @@ export interface Answered {
   readonly workers: readonly WorkerSession[];
   /** Name of the node whose worker holds this server's vote. */
   readonly voteHolder: string | null;
+  /** The worker of a pair's master has left its hand-over here (core/resignation.ts). */
+  readonly hasHandOver?: boolean;
   readonly obstacleFacts: ObstacleFacts;
   readonly serverVersion: number;
   /** The server's clock minus this host's, accurate to roundTripMs / 2. */
@@ -200,6 +205,9 @@ select current_setting('server_version_num')::int as server_version,
   (select a.application_name from pg_locks l join pg_stat_activity a using (pid)
    where l.granted and l.mode = 'ExclusiveLock' and ${isVoteLockSql('$2')}
    order by ${isWorkerSessionSql} desc nulls last limit 1) as holder,
+  $3::text is not null and exists (select from pg_locks l join pg_stat_activity a using (pid)
+   where l.locktype = 'advisory' and l.granted and l.objsubid = 2 and l.classid || ' ' || l.objid = $3::text
+     and ${isWorkerSessionSql}) as has_hand_over,
   ${obstacleFactsSql('$2')} as obstacle_facts,
   ${
     withRegistry
@@ -243,6 +251,7 @@ interface DetailsRow {
     | null;
   readonly overloaded: readonly string[];
   readonly holder: string | null;
+  readonly has_hand_over: boolean;
   readonly obstacle_facts: ObstacleFacts;
   readonly registered: readonly RegisteredNode[] | null;
 }
@@ -323,8 +332,17 @@ async function readDetails(
   withRegistry: boolean,
   witness: WitnessKey | null,
 ): Promise<Answered> {
+  const { registry } = seen.observation;
+  const handOver =
+    registry !== null && isPair(registry)
+      ? signalLockKeys({ witness: null }, 'resigned', handOverName(registry)).join(' ')
+      : null;
   const sentAt = Date.now();
-  const result = await ask(detailsSql(withRegistry), [settingNames, witness?.systemIdentifier ?? null]);
+  const result = await ask(detailsSql(withRegistry), [
+    settingNames,
+    witness?.systemIdentifier ?? null,
+    handOver,
+  ]);
   const roundTripMs = Date.now() - sentAt;
   const details = result.rows[0] as DetailsRow;
   const isMaster = witness === null && !seen.observation.inRecovery;
@@ -339,6 +357,7 @@ async function readDetails(
       return worker === null ? [] : [{ ...worker, ...times }];
     }),
     voteHolder: details.holder === null ? null : (parseWorkerName(details.holder)?.node ?? details.holder),
+    hasHandOver: details.has_hand_over,
     obstacleFacts: details.obstacle_facts,
     serverVersion: details.server_version,
     clockOffsetMs: Number(details.clock_ms) - (sentAt + roundTripMs / 2),

@@ -28,6 +28,7 @@ const passing: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'sync-change-abandoned',
   'went-async',
   'commits-wait',
+  'awaits-fencing',
   'one-zone',
   'zone-wait',
   'strict-without-sync',
@@ -70,7 +71,7 @@ export const findingsWithEvents: readonly string[] = [
 
 export function isPage({ code, details }: Note, mode: Settings['eventMode'], isPaused: boolean): boolean {
   // `pgkeeper stop`, `start` and `upgrade` pause the cluster, and take several nodes down at once.
-  if (mode === 'pager' && code === 'no-majority') return !isPaused;
+  if (mode === 'pager' && (code === 'no-majority' || code === 'no-tie-break')) return !isPaused;
   // Two nodes without a witness are a choice, and no fault.
   if (details['finding'] === 'two-nodes') return false;
   if (mode === 'pager') return goodNews.has(code) || (isWarning(code) && !passing.has(code));

@@ -84,8 +84,8 @@ export interface Takeover {
   readonly doubt: string | null;
   /** The steps that unblock a failover. */
   readonly wayOut: readonly string[];
-  /** The longest expected time without writes. */
-  readonly outage: { readonly crashMs: number; readonly silenceMs: number } | null;
+  /** The longest expected time without writes. `silenceMs` is null if a silent host needs an operator. */
+  readonly outage: { readonly crashMs: number; readonly silenceMs: number | null } | null;
 }
 
 export interface Warning {

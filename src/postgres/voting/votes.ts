@@ -111,7 +111,7 @@ async function readFacts(session: SessionContext): Promise<Facts | undefined> {
  * cluster. application_name cannot carry this, because it is too short for some names.
  */
 export function signalLockKeys(
-  { witness }: SessionContext,
+  { witness }: Pick<SessionContext, 'witness'>,
   signal: 'resigned' | 'notice',
   node: string,
 ): [number, number] {

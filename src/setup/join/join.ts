@@ -5,7 +5,7 @@ import { localCause } from '../../cluster/polls/why-not-streaming.js';
 import { warnOfMissingPermit } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { holdNames } from '../../core/model/types.js';
+import { holdNames, type Quorum } from '../../core/model/types.js';
 import { isAutoList } from '../../core/replication/sync-plan.js';
 import { readUntil } from '../../poll-until.js';
 import { parseTarget } from '../../postgres/client/connect.js';
@@ -54,8 +54,7 @@ import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
 export interface Outcome {
   voting: boolean;
   voters: number;
-  /** quorum = strict. */
-  isStrict: boolean;
+  quorum: Quorum;
   hasListener: boolean;
   /** The cluster is being set up: it has host_setup, and has never had a third node. */
   awaitsThirdNode: boolean;
@@ -143,7 +142,7 @@ export function planJoin(
   const outcome: Outcome = {
     voting: false,
     voters: 0,
-    isStrict: false,
+    quorum: 'auto',
     hasListener: false,
     awaitsThirdNode: false,
     synchronous: '',
@@ -360,7 +359,7 @@ async function untilItCounts(
   const polling = { everyMs: 100, timeoutMs: outcome.voting ? syncTimeoutMs : 0 };
   const { voters, names, quorum, listen, second } = await readUntil(polling, read, isSettled);
   outcome.hasListener = parseSetting(settingsTable.httpListen, listen) !== null;
-  outcome.isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
+  outcome.quorum = parseSetting(settingsTable.quorum, quorum);
   outcome.voters = voters;
   outcome.awaitsThirdNode = second && voters === 2 && askedParts(ready).length > 0;
   outcome.synchronous = names === '' ? '' : `commits wait for ${names}`;
@@ -371,14 +370,17 @@ async function untilItCounts(
 /** The worker reads the desired synchronous_standby_names every 5 s. */
 const syncTimeoutMs = 15_000;
 
-function twoNodesText(isStrict: boolean): string {
-  const thirdVoter = `Join a third node, or let any other PostgreSQL server vote as a witness:
+const twoNodeLimits: Readonly<Record<Quorum, string>> = {
+  auto: "With two nodes, the loss of the master's host needs an operator or a fencing_command (docs/two-nodes.md).",
+  strict: 'Two nodes with quorum = strict take no writes while either is lost.',
+  survivor:
+    'With two nodes and quorum = survivor, a network partition can give two masters, and lose writes.',
+};
+
+function twoNodesText(quorum: Quorum): string {
+  return `${twoNodeLimits[quorum]}
+Join a third node, or let any other PostgreSQL server vote as a witness:
   pgkeeper add-witness NAME CONNINFO     (docs/witness.md)`;
-  if (isStrict) return `Two nodes have no majority when one is lost, and then take no writes. ${thirdVoter}`;
-  return `With two voters, one network partition can give two masters, and the writes of one of them are then lost.
-${thirdVoter}
-Or accept that there are no writes while either node is lost:
-  pgkeeper set pg_keeper.quorum=strict`;
 }
 
 export function reportJoin(
@@ -405,15 +407,16 @@ export function reportJoin(
 function adviseNext(
   ready: PreparedJoin,
   { name }: JoinOptions,
-  { voting, voters, isStrict, hasListener, awaitsThirdNode }: Outcome,
+  { voting, voters, quorum, hasListener, awaitsThirdNode }: Outcome,
   { parts }: JoinHostPlan,
 ): void {
   if (isSupervised()) return;
   // HAProxy needs the listener, so a cluster without one has no files of proxy-config.
   if (hasListener && ready.replica === null && !askedParts(ready).includes('pool'))
     printStderr(staleProxyAdvice(name));
-  if (awaitsThirdNode) printStderr('Next: join the third host. A safe failover needs three voters.');
-  else if (voters === 2) printStderr(twoNodesText(isStrict));
+  if (awaitsThirdNode)
+    printStderr("Next: join the third host. With only two, the loss of the master's host needs an operator.");
+  else if (voters === 2) printStderr(twoNodesText(quorum));
   else if (voting && parts.length > 0)
     printStderr(
       `Next: pgkeeper uri ${parts.includes('pool') ? '--pools' : '--driver NAME'} for your clients.`,

@@ -32,7 +32,7 @@ export const isOn = (config: Section, key: string): boolean =>
   parseBoolean(textAt(config, key) ?? 'off') === true;
 
 export const twoVotersLoss =
-  "etcd's vote: two nodes alone cannot tell a crash from a partition, so they take no writes while either is lost (pg_keeper.quorum = strict)";
+  "etcd's vote: two nodes alone cannot tell a lost host from a partition, so if the master's host is lost, you must run pgkeeper failover. To keep that automatic, give join the option --witness CONNINFO";
 
 /** `given` has the values of --set. */
 export function clusterVerdict(cluster: ClusterFacts, leader: LeaderFacts, given: SettingValues): Verdict {
@@ -66,12 +66,7 @@ export function clusterVerdict(cluster: ClusterFacts, leader: LeaderFacts, given
       unknownKeys: unknownDcsKeys(dynamic),
       obstacles: members.flatMap(unfitness),
     },
-    members.length === 2
-      ? {
-          settings: { 'pg_keeper.quorum': 'strict' },
-          lost: [`${twoVotersLoss}. To keep failover, give join the option --witness CONNINFO`],
-        }
-      : {},
+    { lost: members.length === 2 ? [twoVotersLoss] : [] },
   ]);
 }
 

@@ -13,7 +13,7 @@ import { prepareJoin } from '../join/preparation.js';
 import type { JoinOptions } from '../join/source.js';
 import { directoryAt, isStandby } from '../node/local-server.js';
 import { refuseMaskedUnit } from '../units/services.js';
-import { isOn, isSynchronous } from './cluster-verdict.js';
+import { isOn, isSynchronous, twoVotersLoss } from './cluster-verdict.js';
 import type { ClusterFacts, Inspection } from './inspect.js';
 import { memberVerdict } from './member-verdict.js';
 import {
@@ -34,7 +34,7 @@ import {
 import { compareRules, lostRuleText } from './own-rules.js';
 import { stopObstacles } from './stop-patroni.js';
 import { combined, type Verdict } from './verdict.js';
-import { pausedForGood, planVoters } from './voters.js';
+import { planVoters } from './voters.js';
 
 export async function runJoinFromPatroni(
   given: MoveOptions<JoinOptions> & { readonly witness?: string },
@@ -133,7 +133,7 @@ async function beforeInit(
     {
       warnings: (await nextStartFaults({ dataDirectory: inspection.dataDirectory })).map(({ text }) => text),
     },
-    { lost: leavesTwo ? [`${pausedForGood}. To keep failover, give one join --witness CONNINFO`] : [] },
+    { lost: leavesTwo ? [twoVotersLoss] : [] },
   ]);
   showVerdict(verdict);
   if (options.json === true)
@@ -165,6 +165,6 @@ function nextLines(remaining: readonly string[], isPaused: boolean): readonly st
       ? `Next: pgkeeper join --from-patroni on ${remaining.join(', ')}.`
       : 'All members have moved. Next: pgkeeper restart, which brings each server into its own unit; then pgkeeper check.';
   const pause =
-    'Failover is paused until there are three voters, and a synchronous standby if Patroni had one. That join ends the pause.';
+    'Failover is paused until all members have moved, or three voters with a synchronous standby among them. That join ends the pause.';
   return isPaused ? [pause, next] : [next];
 }

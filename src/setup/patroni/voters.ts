@@ -1,6 +1,6 @@
 /**
- * `join --from-patroni`: keeps failover paused while it would be unsafe. Two voters could both become master in a
- * partition. And until a synchronous standby has joined, no node need have the acknowledged commits.
+ * `join --from-patroni`: with synchronous_mode, the acknowledged commits may be only on members that have yet to move.
+ * So failover is paused until all have moved, or until there are three voters with a synchronous standby among them.
  */
 
 import type pg from 'pg';
@@ -9,7 +9,6 @@ import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { checkNewServer } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { pollUntil } from '../../poll-until.js';
-import { parseSetting, settingsTable } from '../../settings/settings.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import type { Step } from '../host/plan.js';
 import type { PreparedJoin } from '../join/preparation.js';
@@ -19,7 +18,7 @@ import { twoVotersLoss } from './cluster-verdict.js';
 const witnessName = 'witness';
 
 const votersSql = `select jsonb_array_length(c.voters) as voters, jsonb_array_length(c.nodes) as registered,
-  current_setting('pg_keeper.quorum', true) as quorum, p.pause <> 'off' as "isPaused",
+  p.pause <> 'off' as "isPaused",
   exists (select from pgkeeper.witness_info where name = '${witnessName}') as "hasWitness",
   c.sync_wished > 0 or current_setting('synchronous_standby_names') = '' as "knowsSyncSet"
   from pgkeeper.cluster_state c, pgkeeper.cluster_plan p`;
@@ -28,7 +27,6 @@ interface Voters {
   readonly voters: number;
   /** The nodes and witnesses, also those without a vote yet. */
   readonly registered: number;
-  readonly quorum: string | null;
   readonly isPaused: boolean;
   readonly hasWitness: boolean;
   /** False while commits wait only for standbys that have not joined. */
@@ -47,8 +45,6 @@ export interface VoterPlan {
   readonly isPaused: () => boolean;
 }
 
-export const pausedForGood = 'automatic failover: only two voters are left, so the cluster stays paused';
-
 interface Move {
   /** The number of members that have yet to move. */
   readonly remaining: number;
@@ -65,24 +61,22 @@ export async function planVoters(
   const { source, server, replica, isRegistered } = ready;
   const onMaster = <T>(work: (client: pg.Client) => Promise<T>): Promise<T> =>
     onPresentMaster(source, ({ client }) => work(client));
-  const { registered, quorum, hasWitness, knowsSyncSet } = await onMaster(votersOn);
-  const isStrict = parseSetting(settingsTable.quorum, quorum) === 'strict';
+  const { registered, hasWitness, knowsSyncSet } = await onMaster(votersOn);
   const newWitness = hasWitness ? undefined : witness;
   if (newWitness !== undefined) await onMaster((client) => refuseUnfitWitness(client, newWitness));
   const ownVote = replica === null ? 1 : 0;
   const others = registered - (isRegistered ? ownVote : 0);
   const atEnd = others + ownVote + remaining + (newWitness === undefined ? 0 : 1);
-  const loss = isStrict ? twoVotersLoss : pausedForGood;
+  const pauses = isSynchronous && others === 1 && ownVote === 1 && remaining > 0;
+  // The pause of a cluster that was safe already is an operator's.
+  const resumes = pauses || (isSynchronous && others > 1 && !(others >= 3 && knowsSyncSet));
   let isPaused = false;
   const pause = async (client: pg.Client): Promise<void> => {
     if ((await votersOn(client)).voters === 1)
       await callSqlFunction(client, 'select pgkeeper.pause() as done');
   };
   const resume = async (client: pg.Client): Promise<void> => {
-    // The pause of a cluster that was safe already is an operator's.
-    const wasSafe = others >= 3 && (knowsSyncSet || !isSynchronous);
-    if (!wasSafe && (await isSafe(client, isSynchronous && remaining > 0)))
-      await endPause(client, server.timeoutMs);
+    if (remaining === 0 || (await isSafe(client))) await endPause(client, server.timeoutMs);
     isPaused = (await votersOn(client)).isPaused;
   };
   const step = (text: string, work: (client: pg.Client) => Promise<void>): Step => ({
@@ -90,16 +84,15 @@ export async function planVoters(
     run: () => onMaster(work),
   });
   return {
-    lost: atEnd === 2 ? [`${loss}. To keep failover, add --witness CONNINFO`] : [],
-    before:
-      others === 1 && ownVote === 1 && !isStrict
-        ? [{ ...step('pause pgkeeper while it has only two voters', pause), isPreparatory: true }]
-        : [],
+    lost: atEnd === 2 ? [twoVotersLoss] : [],
+    before: pauses
+      ? [{ ...step('pause pgkeeper until the next member has moved', pause), isPreparatory: true }]
+      : [],
     after: [
       ...(newWitness === undefined
         ? []
         : [step('add the witness', (client) => addWitness(client, newWitness, server.timeoutMs))]),
-      ...(isStrict ? [] : [step("end pgkeeper's pause, if failover is safe now", resume)]),
+      ...(resumes ? [step("end pgkeeper's pause, if failover is safe now", resume)] : []),
     ],
     isPaused: () => isPaused,
   };
@@ -128,9 +121,9 @@ async function addWitness(client: pg.Client, conninfo: string, timeoutMs: number
 /** The master's worker records the synchronous set within this time of a standby's vote. */
 const syncSetTimeoutMs = 3000;
 
-async function isSafe(client: pg.Client, needsSyncSet: boolean): Promise<boolean> {
+async function isSafe(client: pg.Client): Promise<boolean> {
   if ((await votersOn(client)).voters < 3) return false;
-  const knows = async (): Promise<boolean> => !needsSyncSet || (await votersOn(client)).knowsSyncSet;
+  const knows = async (): Promise<boolean> => (await votersOn(client)).knowsSyncSet;
   return (await pollUntil({ timeoutMs: syncSetTimeoutMs, everyMs: 100 }, knows)) === true;
 }
 

@@ -199,7 +199,7 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
     );
     standbys[1].startWorker();
     assert.match(err, /2 voters; commits wait for ANY 1/);
-    assert.match(err, /partition can give two masters.*add-witness.*set pg_keeper\.quorum=strict/s);
+    assert.match(err, /the loss of the master's host needs an operator.*add-witness/s);
   });
 
   step(

@@ -100,9 +100,11 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
         withClient(`${app} password=wrong`, login, async () => undefined),
         /password authentication failed/,
       );
-      assert.deepEqual(await n3.server.query(`select current_setting('pg_keeper.quorum') as quorum`), [
-        { quorum: 'strict' },
-      ]);
+      const shown = `select from pg_stat_activity where application_name ~ '^pgkeeper T=.* auto$'`;
+      await until(
+        'the worker shows the default quorum',
+        async () => (await n3.server.query(shown)).length > 0,
+      );
       assert.match(n3.lastLog, /LOG: {2}database system is ready to accept read-only connections/);
       // A standby that changes to its slot has no stream for a moment.
       await until(
@@ -297,9 +299,9 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
     for (const { server } of cluster.nodes)
       assert.deepEqual(
         await server.query(
-          `select current_setting('pg_keeper.quorum') as quorum, current_setting('work_mem') as memory`,
+          `select current_setting('pg_keeper.log_format') as format, current_setting('work_mem') as memory`,
         ),
-        [{ quorum: 'strict', memory: '6MB' }],
+        [{ format: 'text', memory: '6MB' }],
       );
     const servers = cluster.nodes.map(({ server }) => server);
     const roles = await Promise.all(

@@ -352,7 +352,11 @@ test('two nodes without a witness: a warning, and with quorum = strict a problem
     /strict on n1 and auto on n2, and each worker uses its own setting/,
   );
   assert.doesNotMatch(found.map(({ text }) => text).join(), /each worker uses its own setting/);
-  assert.doesNotMatch(mixed.map(({ text }) => text).join(), /two masters|quorum = strict/, 'neither holds');
+  assert.doesNotMatch(
+    mixed.map(({ text }) => text).join(),
+    /two masters|quorum = strict|host is lost/,
+    'neither holds',
+  );
 });
 
 test('priority 0 on every standby is a problem, with the command that fixes it', () => {

@@ -145,12 +145,18 @@ test('a blocked candidate is named only while there is no master', () => {
   assert.deepEqual(explained(clusterOf({ n2: { state: 'standby:blocked' } })).warnings, []);
 });
 
-test('with two voters a crash is detected only by the timeout', () => {
+test('with two voters and quorum = survivor, a crash is detected only by the timeout', () => {
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
-  const forecast = explained(clusterOf({}, { voters: pair, nodes: pair, syncMembers: ['n2'] }));
+  const survivor = { poll: { keeperSettings: { quorum: 'survivor' } } };
+  const forecast = explained(
+    clusterOf({ n1: survivor, n2: survivor }, { voters: pair, nodes: pair, syncMembers: ['n2'] }),
+  );
   assert.equal(forecast.outage?.fast_failover, false);
   const outage = forecast.outage ?? assert.fail();
-  assert.match(outageLines(outage).join(' '), /only by the timeout, because there are only two voters;/);
+  assert.match(
+    outageLines(outage).join(' '),
+    /only by the timeout, because there are only two voters, and quorum is survivor;/,
+  );
   const slow = { poll: { keeperSettings: { fast_failover: 'off' } } };
   assert.match(
     outageLines(explained(clusterOf({ n2: slow })).outage ?? assert.fail()).join(' '),
@@ -244,7 +250,9 @@ test('the votes needed follow the quorum setting of the best candidate', () => {
   assert.match(auto.warnings.join(), /strict on n1 and auto on n2/);
   const blocked = explained(clusterOf({ n2: strict }, of));
   assert.deepEqual([blocked.would_promote, blocked.votes.needed], [null, 2]);
-  const silent = explained(clusterOf({ n1: { ...strict, failure: gone } }, of));
+  const survivor = { poll: { keeperSettings: { quorum: 'survivor' } } };
+  assert.equal(explained(clusterOf({ n1: survivor }, of)).would_promote, null, 'n1 would not hand over');
+  const silent = explained(clusterOf({ n1: { failure: gone }, n2: survivor }, of));
   assert.equal(silent.would_promote, 'n2');
 });
 

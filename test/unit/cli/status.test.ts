@@ -143,7 +143,7 @@ test('two nodes without a witness are warned about; a witness ends the warning a
   const pair = [voterOf('n1', 1), voterOf('n2', 2)];
   assert.match(
     statusOf(clusterOf({}, { voters: pair, nodes: pair })).warnings.join(),
-    /two nodes without a witness: no majority is possible/,
+    /two nodes without a witness: if the master's host is lost, writes stop/,
   );
   const ofStrict = { poll: { keeperSettings: { quorum: 'strict' } } };
   assert.match(
@@ -199,9 +199,11 @@ test("the votes needed follow the master's quorum setting, and differing setting
   assert.equal(ofStandby.quorum.needed, 1, 'the master has auto');
   assert.match(ofStandby.warnings.join(), /quorum is strict on n2 and auto on n1/);
   assert.equal(statusOf(clusterOf({ n1: strict }, of)).quorum.needed, 2);
-  // As soon as a witness is registered, every worker is strict, as in the core.
+  // A witness that has no vote yet ends the rule of survivor, but not the master's tie-break.
   const nodes = [...pair, voterOf('w', 3, 'witness')];
-  assert.equal(statusOf(clusterOf({}, { ...of, nodes })).quorum.needed, 2);
+  assert.equal(statusOf(clusterOf({}, { ...of, nodes })).quorum.needed, 1);
+  const survivor = { poll: { keeperSettings: { quorum: 'survivor' } } };
+  assert.equal(statusOf(clusterOf({ n1: survivor }, { ...of, nodes })).quorum.needed, 2);
 });
 
 test('priority 0 on every standby gets a warning while the master runs', () => {

@@ -79,7 +79,11 @@ test('check says why worker_grace has no effect, unless it was turned off', () =
     [allWith({ observation: { gate } }), /^ok .*gate is off/],
     [allWith(none, { syncNeeded: 0, syncWished: 0 }), /^ok .*sync is off/],
     [allWith(none, { syncNeeded: 0 }), /^ok .*degraded/],
-    [allWith(none, sized(2)), /^ok .*pair/],
+    [allWith(withPermit(), sized(2)), /^ok n1: stays master for 1min/],
+    [
+      allWith({ ...none, poll: { keeperSettings: { quorum: 'survivor' } } }, sized(2)),
+      /^ok .*quorum = survivor/,
+    ],
     [allWith(none, sized(4)), /^ok .*2 of 4 voters.*let 2 standbys/],
     [allWith(none, sized(1)), /^$/],
     [allWith(none), /^ok .*has given no permit/],

@@ -158,7 +158,21 @@ test('strict mode refuses to switch sync on within one zone, and a list that is 
 });
 
 test('two nodes that each go on alone are no safe layout', () => {
-  const poll = { zoneMode: 'auto', keeperSettings: { auto_sync: 'on' } } as const;
+  const poll = { zoneMode: 'auto', keeperSettings: { auto_sync: 'on', quorum: 'survivor' } } as const;
   for (const line of linesOf('a1 b1', { changes: { a1: { poll }, b1: { poll } } }))
     assert.match(line, /a broken link between the zones gives two masters => add 1 witness in a third zone/);
+});
+
+test("by default, two nodes need an operator only for the master's zone", () => {
+  const linesWith = (more: object) => {
+    const poll = { zoneMode: 'auto', keeperSettings: { auto_sync: 'on', ...more } } as const;
+    return linesOf('a1 b1', { changes: { a1: { poll }, b1: { poll } } });
+  };
+  const [own = '', other] = linesWith({});
+  assert.match(
+    own,
+    /operator runs pgkeeper failover b1 --accept-data-loss; no commit is lost => add 1 witness/,
+  );
+  assert.equal(other, 'if zone b is lost, a1 stays master; commits then wait for no standby');
+  assert.match(linesWith({ fencing_command: 'off %h' })[0] ?? '', /no operator is needed if fencing_command/);
 });

@@ -212,6 +212,18 @@ test('two nodes without a witness page nobody', async () => {
   assert.deepEqual(await commands.finishAll(), []);
 });
 
+test('the standby of two nodes pages with the command that it waits for', async () => {
+  for (const mode of ['pager', 'warnings'] as const) {
+    const { commands, hook } = fixture(standbyView, mode);
+    give(hook, decision('no-tie-break', 0, { master: 'n1', self: 'n2' }));
+    assert.deepEqual(await commands.finishAll(), ['no-tie-break']);
+    assert.match(
+      commands.runs[0]?.environment?.['PGKEEPER_SENTENCE'] ?? '',
+      /pgkeeper failover n2 --accept-data-loss/,
+    );
+  }
+});
+
 test("the warning of two nodes waits for the end of the cluster's first hour, and a third node ends it", async (context) => {
   context.mock.timers.enable({ apis: ['setTimeout'] });
   for (const hasTwoNodes of [true, false]) {

@@ -7,7 +7,9 @@ import { test } from 'node:test';
 import { createProgram } from '../../../src/cli/program.js';
 import { infoCommandOf } from '../../../src/run/backup-repository.js';
 import { firstStep, showsData } from '../../../src/run/first-step.js';
+import { readSettings } from '../../../src/run/given-files.js';
 import { settingWarnings, withInclude, withSection } from '../../../src/run/node-files.js';
+import type { RunOptions } from '../../../src/run/options.js';
 import { findSelf, labelOf, type Peer, parsePeers, peersText } from '../../../src/run/peer-list.js';
 import type { PeerAnswer } from '../../../src/run/peers.js';
 import { hintsForRun } from '../../../src/terminal/supervisor.js';
@@ -126,4 +128,13 @@ test('run passes on no hint that names a flag of init or join that it lacks', ()
   const whole = ['pgkeeper clone --force --remove-old replaces it.'];
   assert.deepEqual(hintsForRun(whole), whole);
   assert.deepEqual(hintsForRun(['pgkeeper rejoin brings it back. Or add --force.']), []);
+});
+
+test('of the values of quorum, only survivor is refused', () => {
+  const givenWith = (quorum: string) => {
+    const options: Partial<RunOptions> = { settings: { 'pg_keeper.quorum': quorum }, malformedSet: null };
+    return readSettings(options as RunOptions).given['pg_keeper.quorum'];
+  };
+  assert.deepEqual(['auto', 'strict'].map(givenWith), ['auto', 'strict']);
+  assert.throws(() => givenWith('Survivor'), /can give two masters/);
 });

@@ -90,9 +90,9 @@ test('a cluster in which commits would hang, or that is not whole, is refused', 
   );
 });
 
-test('two members get a strict quorum, with consent', () => {
+test('two members keep the default quorum, and lose the vote of etcd with consent', () => {
   const { settings, lost } = ofCluster({}, three.slice(0, 2));
-  assert.equal(settings['pg_keeper.quorum'], 'strict');
+  assert.equal(settings['pg_keeper.quorum'], undefined);
   assert.match(`${lost}`, /--witness/);
 });
 

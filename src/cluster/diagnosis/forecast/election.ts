@@ -10,7 +10,6 @@ import {
   restriction,
   standbysKeepingUp,
 } from '../../../core/history/ranking.js';
-import { neededOf } from '../../../core/lease/lease.js';
 import type { Observation, Registry } from '../../../core/model/types.js';
 import {
   answered,
@@ -23,7 +22,7 @@ import {
   workerStateOf,
 } from '../../polls/cluster-poll.js';
 import { durabilityOf, lagBlockOf, syncModeOf } from '../../polls/durability.js';
-import { quorumOf } from '../../polls/quorum.js';
+import { votesToElect } from '../../polls/quorum.js';
 import type { Advice } from '../finding.js';
 import { awaitedOf } from './awaited.js';
 import { isVoter } from './ranks.js';
@@ -95,7 +94,7 @@ export function electionAmong(cluster: ClusterPoll, nodes: readonly NodePoll[]):
     stale: staleBlockOf(cluster, counted, active[0]?.name ?? ''),
     votes: {
       voters: registry.voters.length,
-      needed: neededOf(registry, quorumOf(cluster, active[0]?.name ?? null)),
+      needed: votesToElect(cluster, active[0]?.name ?? null),
       reachable: counted.length,
     },
     commits: {

@@ -15,7 +15,7 @@ import { outageOf } from './outage.js';
 import type { Rank } from './ranks.js';
 import { rankedNode, whyFirst } from './ranks.js';
 import { verdictOf } from './verdict.js';
-import { wayOutOf } from './way-out.js';
+import { awaitsOperator, wayOutOf } from './way-out.js';
 
 /** A reason why no node would be promoted. */
 export interface Blocker {
@@ -192,11 +192,14 @@ function blockersOf(cluster: ClusterPoll, election: Election, masterAlive: boole
   if (active.length === 0) add('no-candidate', neverPromoted(cluster)?.text ?? 'no node may be promoted');
   if (pauseOf(registry) !== null)
     add('paused', 'the cluster is paused: no node is promoted until pgkeeper resume');
-  if (lacksVotes(election))
+  if (lacksVotes(election)) {
+    const left = awaitsOperator(cluster);
+    const why = left === null ? '' : `, because ${left} cannot tell a lost host from a failed network`;
     add(
       'no-majority',
-      `no majority: ${votes.reachable} of ${votes.voters} voters ${masterAlive ? 'would be left' : 'available'}, ${votes.needed} needed`,
+      `no majority: ${votes.reachable} of ${votes.voters} voters ${masterAlive ? 'would be left' : 'available'}, ${votes.needed} needed${why}`,
     );
+  }
   if (!satisfied) {
     // Nothing waits while there is a master.
     const whom = awaitedText(registry, need - present, awaited);

@@ -9,12 +9,15 @@ import { formatBytes } from '../../../text/bytes.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
 import { answered, settingsOfNode } from '../../polls/cluster-poll.js';
+import { nodesWithoutFencing, usesTieBreak } from '../../polls/quorum.js';
 
 export interface Outage {
   /** PostgreSQL crashes, and its host stays up. */
   readonly crash_ms: number;
   /** The host is down, hung or partitioned. */
   readonly silence_ms: number;
+  /** The standby of two nodes does not take over from a silent host, so `silence_ms` does not apply. */
+  readonly silence_needs_operator: boolean;
   readonly failover_time_ms: number;
   readonly fast_failover: boolean;
   /** Why a crash is detected only by the timeout. Null with fast failover. */
@@ -43,6 +46,7 @@ export function outageOf(cluster: ClusterPoll, first: Candidate, candidates: num
   return {
     crash_ms: (fast ? askMs : failoverMs) + electionMs,
     silence_ms: failoverMs + askMs / 2 + electionMs,
+    silence_needs_operator: usesTieBreak(cluster, first.name) && nodesWithoutFencing(cluster).length > 0,
     failover_time_ms: failoverMs,
     fast_failover: fast,
     slow_because: slowBecause,
@@ -51,10 +55,12 @@ export function outageOf(cluster: ClusterPoll, first: Candidate, candidates: num
   };
 }
 
-/** With two voters a refused connection may be a network fault, so the core waits for the timeout. */
+/** A refused connection may be a network fault. Of two voters, only those with the tie-break can rule that out. */
 function slowness(settings: Settings, registry: Registry): string | null {
   if (!settings.fastFailover) return 'fast_failover is off';
-  return registry.voters.length === 2 ? 'there are only two voters' : null;
+  return registry.voters.length === 2 && settings.quorum !== 'auto'
+    ? `there are only two voters, and quorum is ${settings.quorum}`
+    : null;
 }
 
 function seconds(ms: number): string {
@@ -68,7 +74,9 @@ export function outageLines(outage: Outage): readonly string[] {
       ? `if PostgreSQL crashes: detected at once; writes resume within ${seconds(outage.crash_ms)} on a healthy network, usually much sooner`
       : `if PostgreSQL crashes: detected only by the timeout, because ${outage.slow_because}; writes resume within ${seconds(outage.crash_ms)}`,
     `if only a backend crashes: PostgreSQL recovers in place; with sync on, a standby takes over if that lasts longer than T = ${failover}`,
-    `if the host is down, hung or cut off: detected T = ${failover} after the last contact; writes resume within ${seconds(outage.silence_ms)}`,
+    outage.silence_needs_operator
+      ? 'if the host is down or hung: writes stop until it returns, or until you run pgkeeper failover; if only the network between the nodes fails, the master goes on alone'
+      : `if the host is down, hung or cut off: detected T = ${failover} after the last contact; writes resume within ${seconds(outage.silence_ms)}`,
   ];
   if (outage.fencing_command_ms > 0)
     lines.push(`plus fencing_command, at most ${formatDuration(outage.fencing_command_ms)}`);

@@ -2,6 +2,7 @@
 import { replicationConninfo } from '../../../core/detection/replication-host.js';
 import { formatHostPort } from '../../../core/formats/conninfo.js';
 import { isInMaintenance } from '../../../core/model/plan.js';
+import { shellWord } from '../../../terminal/command-advice.js';
 import { mayStillRun } from '../../../text/forced-advice.js';
 import {
   answeringNodes,
@@ -11,6 +12,7 @@ import {
   nodeOf,
   workerStateOf,
 } from '../../polls/cluster-poll.js';
+import { usesTieBreak, votesToElect } from '../../polls/quorum.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
@@ -27,10 +29,24 @@ export function wayOutOf(
   return waitsForLost ? lostServersFix(cluster, first, '--dry-run') : null;
 }
 
+/** The one of two nodes that answers, if it lacks the tie-break and so waits for the other or for an operator. */
+export function awaitsOperator(cluster: ClusterPoll): string | null {
+  const [left, ...others] = answeringNodes(cluster).map(({ voter }) => voter.name);
+  if (left === undefined || others.length > 0 || masterOf(cluster) !== null) return null;
+  return usesTieBreak(cluster, left) && votesToElect(cluster, left) > 1 ? left : null;
+}
+
+export function lostHostFix({ registry }: ClusterPoll, left: string): string {
+  const other = registry.voters.find(({ name }) => name !== left)?.name;
+  return `start the host of ${other}, or repair the network; if that host is down for good, run: pgkeeper failover ${shellWord(left)} --accept-data-loss`;
+}
+
 function lostServersFix(cluster: ClusterPoll, name: string, options: string): string {
   const missing = missingCommitsText(cluster, name);
   const warning = silentMasterWarning(cluster);
-  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${name} ${options} shows what a failover without them would lose${missing === null ? '' : ` (${missing})`}${warning === null ? '' : `. ${warning}`}`;
+  const notes = `${missing === null ? '' : ` (${missing})`}${warning === null ? '' : `. ${warning}`}`;
+  if (awaitsOperator(cluster) === name) return `${lostHostFix(cluster, name)}${notes}`;
+  return `bring back the missing servers, with pgkeeper set-address if they have new addresses; if they are permanently lost, pgkeeper failover ${name} ${options} shows what a failover without them would lose${notes}`;
 }
 
 /** Only a master can end a maintenance. Without one, such a node leads only on a failover request. */

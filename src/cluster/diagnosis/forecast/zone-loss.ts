@@ -1,12 +1,12 @@
 /** Predicts what the loss of a whole zone would do, and names the smallest change that would avoid the harm. Pure. */
 
-import { majorityOf, neededOf } from '../../../core/lease/lease.js';
+import { isPair, majorityOf, neededOf } from '../../../core/lease/lease.js';
 import type { Registry } from '../../../core/model/types.js';
 import { isInTwoZones, zoneOf } from '../../../core/model/zones.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { answerOf, type ClusterPoll, type NodePoll, syncOf } from '../../polls/cluster-poll.js';
 import { syncModeOf } from '../../polls/durability.js';
-import { quorumOf } from '../../polls/quorum.js';
+import { nodesWithoutFencing, quorumOf, quorumsInUse, usesTieBreak } from '../../polls/quorum.js';
 import { syncSetOf } from '../../polls/sync-set.js';
 import { needsTwoZones, nodeNamesOf, syncSetUnder, zoneModeOf } from '../../polls/zones.js';
 import { type Forecast, forecastOf } from './forecast.js';
@@ -52,10 +52,10 @@ function lossOf(cluster: ClusterPoll, zone: string): ZoneLoss {
   const master = registry.master ?? '';
   const outcome = lost.includes(master) ? withoutMaster(after, zone) : withMaster(after, zone, master);
   const text = `if zone ${zone} is lost, ${outcome.text}`;
-  // With quorum = auto, one of two nodes goes on without a majority.
-  const goesOnAlone =
-    lost.length === 1 && registry.voters.length === 2 && neededOf(registry, quorumOf(cluster, null)) < 2;
-  if (!goesOnAlone) return { ...outcome, text };
+  if (lost.length !== 1 || !isPair(registry)) return { ...outcome, text };
+  if (lost.includes(master) && usesTieBreak(after, null) && nodesWithoutFencing(cluster).length === 0)
+    return { ...outcome, text: `${text}; no operator is needed if fencing_command still succeeds` };
+  if (!quorumsInUse(cluster).includes('survivor')) return { ...outcome, text };
   return {
     text: `${text}; but a broken link between the zones gives two masters`,
     fix: majorityFix(after, zone),

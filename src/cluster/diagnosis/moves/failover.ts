@@ -6,6 +6,7 @@ import { isInOtherZone } from '../../../core/model/zones.js';
 import type { ClusterPoll, NodePoll } from '../../polls/cluster-poll.js';
 import { answered, answerOf } from '../../polls/cluster-poll.js';
 import { durabilityOf } from '../../polls/durability.js';
+import { usesTieBreak } from '../../polls/quorum.js';
 import { needsTwoZones } from '../../polls/zones.js';
 import type { Blocker, Forecast } from '../forecast/forecast.js';
 import { forecastOf } from '../forecast/forecast.js';
@@ -23,6 +24,8 @@ export interface Prediction {
   readonly gone: readonly string[];
   /** True if no majority is reachable. The failover then removes the unreachable voters. */
   readonly majority_lost: boolean;
+  /** True if the other of two nodes does not answer, and may be master alone beyond a network failure. */
+  readonly lacks_tie_break: boolean;
   /** Unreachable nodes that may have acknowledged commits which the target lacks. */
   readonly awaited: readonly string[];
   /** Why the target may lack acknowledged commits that the election cannot give it. */
@@ -86,6 +89,7 @@ export function predictFailover(cluster: ClusterPoll, node: NodePoll): Predictio
     received: `${observation?.timeline ?? 0}:${formatLsn(observation?.received ?? (0n as never))}`,
     gone,
     majority_lost: majorityLost,
+    lacks_tie_break: majorityLost && usesTieBreak(cluster, target),
     awaited: forecast.commits.satisfied ? [] : forecast.commits.awaited,
     blockers: [
       ...obstacles.map(({ text }): Blocker => ({ code: 'obstacle', text })),

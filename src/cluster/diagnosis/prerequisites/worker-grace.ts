@@ -82,7 +82,10 @@ function clusterObstacle(obstacle: PermitObstacle, registry: Registry): Advice {
         fix: 'bring back a synchronous standby',
       };
     case 'two-nodes':
-      return { text: 'each node of a pair may be master alone', fix: 'add a third node or a witness' };
+      return {
+        text: 'with quorum = survivor, each of the two nodes may be master alone',
+        fix: 'pgkeeper set pg_keeper.quorum=auto',
+      };
     case 'no-majority':
       return {
         text: `a commit is on ${registry.syncNeeded + 1} of ${voters} voters, which is no majority`,

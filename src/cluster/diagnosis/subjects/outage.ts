@@ -4,8 +4,9 @@ import { type ClusterPoll, nodeOf } from '../../polls/cluster-poll.js';
 import { votesOfMaster } from '../../polls/quorum.js';
 import type { Reach } from '../../polls/server-facts.js';
 import { condition, type Finding, findingOf } from '../finding.js';
+import { awaitsOperator, lostHostFix } from '../forecast/way-out.js';
 
-/** `status` and `explain` say it in their first line. */
+/** `status` and `explain` say it in their first line. `status` repeats it only to give the command that a pair waits for. */
 export const noMaster = condition('no-master', 'problem', 'master', 'polled', ['check']);
 
 export function outageFindings(cluster: ClusterPoll, reach: readonly Reach[]): readonly Finding[] {
@@ -25,5 +26,11 @@ export function outageFindings(cluster: ClusterPoll, reach: readonly Reach[]): r
     !isSilence(poll.failure.kind) ||
     held >= needed ||
     reach.some(({ to, reached }) => to === master && reached);
-  return mayRun ? [] : finding('does not answer');
+  if (mayRun) return [];
+  const standby = awaitsOperator(cluster);
+  if (standby === null) return finding('does not answer');
+  const text = `no master is in sight: ${master} does not answer, and ${standby} may not take over alone`;
+  return [
+    findingOf({ ...noMaster, shownBy: ['status', 'check'] }, null, text, lostHostFix(cluster, standby)),
+  ];
 }

@@ -2,8 +2,8 @@
 
 import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import type { ClusterPoll } from '../../polls/cluster-poll.js';
-import { answerOf, workerStateOf } from '../../polls/cluster-poll.js';
-import { mixedQuorum, votesOfMaster } from '../../polls/quorum.js';
+import { answeringNodes, answerOf, workerStateOf } from '../../polls/cluster-poll.js';
+import { mixedQuorum, nodesWithoutFencing, quorumsInUse, votesOfMaster } from '../../polls/quorum.js';
 import type { Finding, Level, View } from '../finding.js';
 import { about, condition, findingOf, problemOf } from '../finding.js';
 import { lapseOf } from './master-lease.js';
@@ -16,29 +16,54 @@ export function quorumFindings(cluster: ClusterPoll): readonly Finding[] {
   return [...modeFindings(cluster), ...sizeFindings(cluster), ...leaseFindings(cluster)];
 }
 
+const addThird = 'add a third node or a witness (pgkeeper add-witness NAME CONNINFO)';
+const useDefault = 'pgkeeper set pg_keeper.quorum=auto';
+
 function modeFindings(cluster: ClusterPoll): readonly Finding[] {
   const mixed = mixedQuorum(cluster);
-  const sameMode = 'give every node the same mode: pgkeeper set pg_keeper.quorum=strict, or =auto';
-  const third = 'add a third node or a witness (pgkeeper add-witness NAME CONNINFO)';
-  if (!areTwoNodes(cluster.registry.voters))
-    return mixed === null ? [] : [problemOf('none', null, 'quorum', mixed, sameMode)];
-  if (mixed !== null)
-    return [findingOf(twoStrictNodes, null, `${mixed}, but the other node may not`, `${sameMode}; ${third}`)];
-  if (votesOfMaster(cluster).needed === 2) {
+  const modes = quorumsInUse(cluster);
+  const isTwo = areTwoNodes(cluster.registry.voters);
+  if (mixed !== null) {
+    const fix = `give every node the same mode: ${useDefault}`;
+    if (isTwo)
+      return [
+        findingOf(
+          { ...(modes[0] === 'strict' ? twoStrictNodes : twoNodes), level: 'problem' },
+          null,
+          mixed,
+          fix,
+        ),
+      ];
+    // The modes differ only once two voters are left, and then only survivor is unsafe.
+    return [
+      modes.includes('survivor')
+        ? problemOf('none', null, 'quorum', mixed, fix)
+        : about('warning', null, 'quorum', mixed, fix),
+    ];
+  }
+  if (!isTwo) return [];
+  if (modes[0] === 'strict') {
     const text =
       'two nodes without a witness and quorum = strict: if either node fails, there is no majority and writes stop';
-    return [findingOf(twoStrictNodes, null, text, third)];
+    return [findingOf(twoStrictNodes, null, text, `${addThird}, or run: ${useDefault}`)];
   }
+  if (modes[0] === 'survivor') {
+    const text =
+      'two nodes without a witness and quorum = survivor: a network split can result in two masters and lost data';
+    return [findingOf(twoNodes, null, text, `${addThird}, or run: ${useDefault}`)];
+  }
+  return hostLossFindings(cluster);
+}
+
+function hostLossFindings(cluster: ClusterPoll): readonly Finding[] {
+  const [lacking, ...others] = nodesWithoutFencing(cluster);
+  if (lacking === undefined) return [];
   const text =
-    'two nodes without a witness: no majority is possible, so a network split can result in two masters and lost data';
-  return [
-    findingOf(
-      twoNodes,
-      null,
-      text,
-      `${third}, and until then run: pgkeeper set pg_keeper.fencing_command=COMMAND`,
-    ),
-  ];
+    "two nodes without a witness: if the master's host is lost, writes stop until it returns or you run pgkeeper failover";
+  if (others.length + 1 === answeringNodes(cluster).length)
+    return [findingOf(twoNodes, null, text, `to make that automatic, ${addThird}`)];
+  const fix = `set pg_keeper.fencing_command on ${lacking} too, or ${addThird}`;
+  return [findingOf(twoNodes, null, `${text}, because ${lacking} has no fencing_command`, fix)];
 }
 
 function sizeFindings(cluster: ClusterPoll): readonly Finding[] {

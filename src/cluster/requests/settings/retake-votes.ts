@@ -4,12 +4,10 @@
  * only while the others are a majority.
  */
 
-import { neededOf } from '../../../core/lease/lease.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
 import { isWorkerSessionSql } from '../../../postgres/client/worker-role.js';
 import { isVoteLockSql } from '../../../postgres/voting/vote-lock.js';
 import { answerOf, type ClusterPoll, heldByMaster, serverPollTimeoutMs } from '../../polls/cluster-poll.js';
-import { quorumOf } from '../../polls/quorum.js';
 import type { NodeAnswers } from '../node-answers.js';
 
 const endHolderSql = `select pg_terminate_backend(l.pid, 1000) as ended from pg_locks l join pg_stat_activity a using (pid)
@@ -28,9 +26,7 @@ export async function retakeVotes(
 ): Promise<boolean> {
   let { cluster } = await answers.read();
   const { voters, master, epoch } = cluster.registry;
-  // With two voters, the lease of a master with one vote rests on the other node being gone.
-  if (voters.length < 3 || voters.length - 1 < neededOf(cluster.registry, quorumOf(cluster, master)))
-    return false;
+  if (voters.length < 3) return false;
   const pollOf = (name: string | null) => answerOf(cluster, name);
   const key = pollOf(master)?.observation.systemIdentifier;
   for (const { name, conninfo } of voters) {

@@ -140,7 +140,7 @@ function takeoverOf(forecast: Forecast): Takeover {
     wayOut: forecast.way_out?.split('\n').map(maskConninfo) ?? [],
     outage: outage && {
       crashMs: outage.crash_ms + outage.fencing_command_ms,
-      silenceMs: outage.silence_ms + outage.fencing_command_ms,
+      silenceMs: outage.silence_needs_operator ? null : outage.silence_ms + outage.fencing_command_ms,
     },
   };
 }

@@ -24,6 +24,7 @@ const faults: readonly ReasonCode[] = [
   'server-frozen',
   'server-unusable',
   'no-majority',
+  'no-tie-break',
   'election-blocked',
   'switchover-failed',
   'disk-stalled',

@@ -39,7 +39,9 @@ export function takeover({
       h(
         'p.note',
         {},
-        `Writes resume within ${durationText(outage.crashMs)} after a crash, and ${durationText(outage.silenceMs)} after a host goes silent.`,
+        outage.silenceMs === null
+          ? `Writes resume within ${durationText(outage.crashMs)} after a crash. If the master's host is lost, you must run pgkeeper failover.`
+          : `Writes resume within ${durationText(outage.crashMs)} after a crash, and ${durationText(outage.silenceMs)} after a host goes silent.`,
       ),
     places.length > 0 &&
       h(
