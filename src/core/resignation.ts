@@ -13,8 +13,7 @@ import { isMarkedAsCopy } from './detection/following.js';
 import { isUndecided, isUnderHold } from './election/election-round.js';
 import { isAskedToPromote, isSettled } from './history/ranking.js';
 import { isNameTakenByVoter } from './history/same-voter.js';
-import { isPair } from './lease/lease.js';
-import { handOverName } from './lease/two-nodes.js';
+import { areTwoNodes, handOverName } from './lease/two-nodes.js';
 import { ownLink } from './links/links.js';
 import { trustsLocalClusterState } from './links/local-cluster-state.js';
 import type { Arrived, Keeper } from './model/state.js';
@@ -38,7 +37,7 @@ export function ingestHandOver(k: Keeper, { voter, answer }: Arrived): void {
     k.settings.quorum !== 'survivor' &&
     k.staleSince === null &&
     registry?.master === voter &&
-    isPair(registry) &&
+    areTwoNodes(registry.voters) &&
     !isDegraded(registry);
   k.handOver = mayHandOver ? handOverName(registry) : undefined;
 }

@@ -1,6 +1,6 @@
 /** The quorum mode of the workers. Each worker uses its own setting, so the mode is per node. Pure. */
 
-import { isPair, majorityOf, neededOf } from '../../core/lease/lease.js';
+import { majorityOf, neededOf } from '../../core/lease/lease.js';
 import { areTwoNodes } from '../../core/lease/two-nodes.js';
 import { isDegraded, type Quorum } from '../../core/model/types.js';
 import { parseSetting, settingsTable } from '../../settings/settings.js';
@@ -71,7 +71,6 @@ function getsTieBreak(cluster: ClusterPoll, name: string | null): boolean {
     return isDegraded(registry) && own !== null && own.observation.ballot <= registry.epoch;
   if (masterOf(cluster) === null) return own?.hasHandOver === true;
   return (
-    isPair(registry) &&
     !isDegraded(registry) &&
     quorumOf(cluster, master) !== 'survivor' &&
     workerStateOf(cluster, master ?? '') !== null

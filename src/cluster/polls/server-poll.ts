@@ -3,8 +3,7 @@
 import type pg from 'pg';
 import { gateGuardsSql } from '../../core/formats/restore-command.js';
 import { isManualPromotion } from '../../core/history/ranking.js';
-import { isPair } from '../../core/lease/lease.js';
-import { handOverName } from '../../core/lease/two-nodes.js';
+import { areTwoNodes, handOverName } from '../../core/lease/two-nodes.js';
 import type { WitnessKey } from '../../core/model/effects.js';
 import type { Observation } from '../../core/model/types.js';
 import { backstopFor, queryWithTimeout, usesWalSender } from '../../postgres/client/connect.js';
@@ -334,7 +333,7 @@ async function readDetails(
 ): Promise<Answered> {
   const { registry } = seen.observation;
   const handOver =
-    registry !== null && isPair(registry)
+    registry !== null && areTwoNodes(registry.voters)
       ? signalLockKeys({ witness: null }, 'resigned', handOverName(registry)).join(' ')
       : null;
   const sentAt = Date.now();

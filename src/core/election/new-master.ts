@@ -27,7 +27,7 @@ export function newMaster(
     usesPermit: false,
     change: null,
     changeHeldAt: Number.NEGATIVE_INFINITY,
-    removalSeenAt: null,
+    pairChangedAt: null,
     changeAfter: k.now,
     unchangedInputs: null,
     establishedVersion: -1,

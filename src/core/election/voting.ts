@@ -66,8 +66,11 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
     if (awaitLease(k, turn, e)) return;
     return enterPhase(k, e, 'freeze');
   }
-  if (ownHeld && mayGetTieBreak(k) && masterLink(k)?.session !== 'open') {
-    note(k, turn, 'no-tie-break', { master: e.oldMaster ?? '-', self: k.settings.name });
+  const master = masterLink(k);
+  if (ownHeld && mayGetTieBreak(k) && master !== undefined && master.session !== 'open') {
+    // This calls an operator. A server that has just crashed is back sooner.
+    if (k.now - master.lastAlive >= failoverTimeMs(k.settings))
+      note(k, turn, 'no-tie-break', { master: master.voter, self: k.settings.name });
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   }
   if (due(k, turn, e.phaseAt + timeoutMs) && !isAnswerOnItsWay(k, turn, e, asked)) {

@@ -4,14 +4,14 @@
  * has published. The standby's command counts if it succeeds within that time of a poll that showed no hold.
  */
 
+import { isSameVoter } from '../history/same-voter.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
 import { due, type Turn } from '../links/turn.js';
 import type { Master } from '../model/master-state.js';
 import { isInMaintenance } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
 import { holdNames, isDegraded, type Registry } from '../model/types.js';
-import { isPair } from './lease.js';
-import { areTwoNodes } from './two-nodes.js';
+import { areTwoNodes, isPair } from './two-nodes.js';
 
 /** The two clocks may run at different rates. */
 const trustedShare = 0.95;
@@ -23,7 +23,7 @@ export function ingestFencingWindow(k: Keeper, { voter, sentAt, answer }: Arrive
   const { registry, inRecovery, names, fencingWaitMs = 0, isRemembered } = answer.observation;
   const waits =
     registry?.master === voter &&
-    isRegistered(registry, k.settings.name) &&
+    isSettledPair(registry) &&
     !isDegraded(registry) &&
     !inRecovery &&
     !isRemembered &&
@@ -39,7 +39,12 @@ export function ingestFencingWindow(k: Keeper, { voter, sentAt, answer }: Arrive
 
 /** A higher ballot on the local server shows that the master has had both votes since, and then need not wait. */
 export function mayStartFencing({ settings, registry, fencingWindow, own, now }: Keeper): boolean {
-  if (!settings.fencingCommand || registry === null || !isPair(registry) || registry.master === settings.name)
+  if (
+    !settings.fencingCommand ||
+    registry === null ||
+    !isSettledPair(registry) ||
+    registry.master === settings.name
+  )
     return false;
   return (
     fencingWindow?.epoch === registry.epoch &&
@@ -49,31 +54,29 @@ export function mayStartFencing({ settings, registry, fencingWindow, own, now }:
   );
 }
 
-function isRegistered({ nodes }: Registry, name: string): boolean {
-  return nodes.some((node) => node.name === name);
-}
-
-function standbyOf(k: Keeper): string {
-  return votersOf(k).find(({ name }) => name !== k.settings.name)?.name ?? '';
+/** No voter is about to come or go. */
+function isSettledPair(registry: Registry): boolean {
+  const { voters, nodes } = registry;
+  return isPair(registry) && voters.every((voter) => nodes.some((node) => isSameVoter(node, voter)));
 }
 
 /** How long this master must show the commit hold before it records that it goes on alone; 0 = not at all. */
 export function fencingWaitMs(k: Keeper): number {
   if (k.registry === null || !areTwoNodes(votersOf(k)) || isDegraded(k.registry)) return 0;
-  const standby = standbyOf(k);
+  const standby = votersOf(k).find(({ name }) => name !== k.settings.name)?.name ?? '';
   const isOut = (registry: Registry | null | undefined): boolean =>
-    !!registry && (isInMaintenance(registry, standby) || !isRegistered(registry, standby));
+    !!registry && (isInMaintenance(registry, standby) || !isSettledPair(registry));
   // A standby that knows that it may not stand runs no command.
   if ([ownLink(k), linkOf(k, standby)].every((link) => isOut(link?.observation?.registry))) return 0;
   return Math.max(k.settings.fencingWaitMs ?? 0, k.formerFencingWaitEndsAt - k.now, 0);
 }
 
 /**
- * True while a standby that does not know of its removal may still fence this master. As the only voter, the master
- * would come back beside it. The removal closes the standby's window as the commit hold does.
+ * True while a standby that does not know of a change of the voters may still fence this master. With other voters,
+ * the master would come back beside it. The change closes the standby's window as the commit hold does.
  */
-export function awaitsRemovedStandby(k: Keeper, turn: Turn, m: Master): boolean {
-  const waitMs = k.registry === null || isRegistered(k.registry, standbyOf(k)) ? 0 : fencingWaitMs(k);
-  m.removalSeenAt = waitMs === 0 ? null : (m.removalSeenAt ?? k.now);
-  return m.removalSeenAt !== null && !due(k, turn, m.removalSeenAt + waitMs);
+export function awaitsFencingBeforeChange(k: Keeper, turn: Turn, m: Master): boolean {
+  const waitMs = k.registry === null || isSettledPair(k.registry) ? 0 : fencingWaitMs(k);
+  m.pairChangedAt = waitMs === 0 ? null : (m.pairChangedAt ?? k.now);
+  return m.pairChangedAt !== null && !due(k, turn, m.pairChangedAt + waitMs);
 }

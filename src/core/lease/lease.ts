@@ -9,15 +9,10 @@ import { due, isIdle, note, outlastsVote, send, type Turn, wake } from '../links
 import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, type Quorum, type Registry, type Voter } from '../model/types.js';
 import { noticeEndsAt, noticeSent, noticeWanted } from './notice.js';
-import { areTwoNodes, handOverName } from './two-nodes.js';
+import { areTwoNodes, handOverName, isPair } from './two-nodes.js';
 
 export function majorityOf(voters: readonly Voter[]): number {
   return Math.floor(voters.length / 2) + 1;
-}
-
-/** Two nodes vote, and no third node or witness is about to. */
-export function isPair({ voters, nodes }: Registry): boolean {
-  return areTwoNodes(voters) && nodes.length <= 2 && nodes.every(({ kind }) => kind === 'node');
 }
 
 /** Whether the voters are the reduced set of a forced failover. */
@@ -151,7 +146,7 @@ export function tryVotes(k: Keeper, turn: Turn, voters: readonly Voter[], everyM
 
 function resigningNames({ registry }: Keeper): readonly string[] {
   const names = [...allServers(registry).keys()];
-  return registry !== null && isPair(registry) ? [...names, handOverName(registry)] : names;
+  return registry !== null && areTwoNodes(registry.voters) ? [...names, handOverName(registry)] : names;
 }
 
 /**

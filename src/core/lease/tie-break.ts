@@ -6,14 +6,14 @@
  * has handed it over (resignation.ts), or by fencing that master in time (fencing-window.ts).
  */
 
-import { isUndecided } from '../election/election-round.js';
 import { isSettled } from '../history/ranking.js';
 import { linkOf, ownLink, votersOf } from '../links/links.js';
+import { phases } from '../model/election-state.js';
 import type { Keeper } from '../model/state.js';
 import { isDegraded } from '../model/types.js';
 import { mayStartFencing } from './fencing-window.js';
-import { hasLease, heldVoters, isForced, isPair, isVoteGood } from './lease.js';
-import { handOverName } from './two-nodes.js';
+import { hasLease, heldVoters, isForced, isVoteGood } from './lease.js';
+import { areTwoNodes, handOverName } from './two-nodes.js';
 
 /** Call it whenever the votes or the role may have changed, and before anything counts votes. */
 export function trackTieBreak(k: Keeper): void {
@@ -22,7 +22,7 @@ export function trackTieBreak(k: Keeper): void {
 
 function hasTieBreak(k: Keeper): boolean {
   const { role } = k;
-  const leads = role.kind === 'electing' ? !isUndecided(role) : k.leads && !k.isHarmless;
+  const leads = role.kind === 'electing' ? !phases[role.phase].undecided : k.leads && !k.isHarmless;
   if (leads && hasLease(k) && (k.hasTieBreak || isKnownToOthers(k))) return true;
   if (wentOnAlone(k)) return true;
   if (role.kind !== 'electing') return false;
@@ -71,7 +71,7 @@ function isStillLeased(k: Keeper): boolean {
 /** The master's worker had left its hand-over on the local server when this worker took that vote. */
 function isHandedOver(k: Keeper): boolean {
   const { registry, own } = k;
-  if (registry === null || !isPair(registry) || !isVoteGood(k, own)) return false;
+  if (registry === null || !isVoteGood(k, own)) return false;
   return own.vote?.resigned.includes(handOverName(registry)) === true;
 }
 
@@ -83,6 +83,6 @@ export function reliesOnFencing(k: Keeper): boolean {
 
 /** True for a standby that has not got the tie-break yet, but finds out only by taking its local vote. */
 export function mayGetTieBreak({ settings, registry, role }: Keeper): boolean {
-  if (settings.quorum !== 'auto' || registry === null || !isPair(registry)) return false;
+  if (settings.quorum !== 'auto' || registry === null || !areTwoNodes(registry.voters)) return false;
   return role.kind === 'electing' && role.cause === 'failover' && registry.master !== settings.name;
 }

@@ -1,13 +1,16 @@
 /** A cluster of two nodes without a witness, and the warning for quorum = survivor. */
 
-import { votersOf } from '../links/links.js';
 import { due, note, type Turn } from '../links/turn.js';
 import type { Keeper } from '../model/state.js';
 import { failoverTimeMs, type Registry, type Voter } from '../model/types.js';
-import { neededVotes } from './lease.js';
 
 export function areTwoNodes(voters: readonly Voter[]): boolean {
   return voters.length === 2 && voters.every((voter) => voter.kind === 'node');
+}
+
+/** Two nodes vote, and no third node or witness is about to. */
+export function isPair({ voters, nodes }: Registry): boolean {
+  return areTwoNodes(voters) && nodes.length <= 2 && nodes.every(({ kind }) => kind === 'node');
 }
 
 /** The name of a hand-over. It counts only for a standby that has this very cluster state. */
@@ -16,8 +19,8 @@ export function handOverName({ master, epoch, version }: Registry): string {
 }
 
 /** Two nodes with quorum = survivor, which gives up the guarantees. */
-export function isSurvivorPair(k: Keeper): boolean {
-  return k.settings.quorum === 'survivor' && areTwoNodes(votersOf(k)) && neededVotes(k) === 1;
+export function isSurvivorPair({ settings, registry, forced }: Keeper): boolean {
+  return settings.quorum === 'survivor' && registry !== null && forced === null && isPair(registry);
 }
 
 /** Warns once, after T. A cluster that is being built has two nodes for a moment. */

@@ -22,8 +22,8 @@ export interface Master {
   change: SyncChange | null;
   /** When a change of the synchronous set last began to hold commits that went on before. Only for the view. */
   changeHeldAt: number;
-  /** When this master of two nodes saw that the other was removed (lease/fencing-window.ts). */
-  removalSeenAt: number | null;
+  /** When this master of two nodes saw that a voter is to come or go (lease/fencing-window.ts). */
+  pairChangedAt: number | null;
   /** Start no change of the synchronous set before this time. */
   changeAfter: number;
   /**

@@ -8,7 +8,7 @@ import { streamsFrom } from '../detection/suspicion.js';
 import { claimUnderHold, enterReclaim, startElection } from '../election/election-round.js';
 import { releaseVotesForRejoins } from '../election/new-epoch.js';
 import { isOtherHistory, isSettled } from '../history/ranking.js';
-import { awaitsRemovedStandby } from '../lease/fencing-window.js';
+import { awaitsFencingBeforeChange } from '../lease/fencing-window.js';
 import {
   canSpare,
   hasLease,
@@ -144,7 +144,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
   decideSenders(k, turn, m);
   if (isStuck(k, turn, m)) return giveWay(k, turn, m, own.observation);
   m.holdProven = false;
-  if (awaitsRemovedStandby(k, turn, m)) return;
+  if (awaitsFencingBeforeChange(k, turn, m)) return;
   decideSync(k, turn, m, own.observation);
   decideMembership(k, turn, m);
 }

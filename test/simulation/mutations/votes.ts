@@ -267,7 +267,7 @@ export const mutationsOfVotes: readonly Mutation[] = [
   },
   {
     name: 'each of the two nodes left by a forced failover is a majority alone',
-    replacements: one('core/lease/lease.js', 'if (isForced(k))', 'if (false)'),
+    replacements: one('core/lease/lease.js', 'Majority = isForced(k) ||', 'Majority = !isForced(k) &&'),
     scenario: 'I6 two operators',
     caughtBy: ['S1', 'S5'],
   },

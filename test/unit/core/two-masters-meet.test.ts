@@ -1,5 +1,5 @@
 /**
- * In a two-node cluster, both nodes may become master during a partition. One must stop when they reconnect.
+ * With quorum = survivor, both nodes may become master during a partition. One must stop when they reconnect.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +17,7 @@ import { poll, rowOf, settingsOfN1 } from '../../support/core-state.js';
  * seen.
  */
 function decideBeside(newest: Registry): readonly string[] {
-  const k = newKeeper(settingsOfN1, 0);
+  const k = newKeeper({ ...settingsOfN1, quorum: 'survivor' }, 0);
   k.registry = rowOf(3, 'n1');
   step(k, { kind: 'wake' }, 1);
   k.now = 1000;

@@ -1,6 +1,7 @@
 /** Predicts what the loss of a whole zone would do, and names the smallest change that would avoid the harm. Pure. */
 
-import { isPair, majorityOf, neededOf } from '../../../core/lease/lease.js';
+import { majorityOf, neededOf } from '../../../core/lease/lease.js';
+import { isPair } from '../../../core/lease/two-nodes.js';
 import type { Registry } from '../../../core/model/types.js';
 import { isInTwoZones, zoneOf } from '../../../core/model/zones.js';
 import { shellWord } from '../../../terminal/command-advice.js';

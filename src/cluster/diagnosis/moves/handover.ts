@@ -1,6 +1,6 @@
 /** Chooses the node to which a master hands over when its unit stops. Pure. */
 
-import { isPair, majorityOf, neededOf } from '../../../core/lease/lease.js';
+import { neededOf } from '../../../core/lease/lease.js';
 import { isInMaintenance, pauseOf, priorityOf } from '../../../core/model/plan.js';
 import type { Observation } from '../../../core/model/types.js';
 import { compareTargets } from '../../../core/switchover/target-order.js';
@@ -27,8 +27,7 @@ export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
       !hostConditionsOf(cluster, node.voter.name).includes('stopping'),
   );
   const votes = staying.filter(({ voter }) => registry.voters.some(({ name }) => name === voter.name)).length;
-  // Only the master of a pair can pass on its tie-break.
-  const needed = isPair(registry) ? neededOf(registry, quorumOf(cluster, self)) : majorityOf(registry.voters);
+  const needed = neededOf(registry, quorumOf(cluster, self));
   if (votes < needed) return none(`only ${votes} of the ${needed} needed voters would keep running`);
   const candidates = staying.flatMap((node) => {
     const { name, kind } = node.voter;

@@ -245,7 +245,7 @@ export const twoNodes: readonly Scenario[] = [
     without: without(
       'a removal waits for fencing',
       'roles/master',
-      'awaitsRemovedStandby(k, turn, m)',
+      'awaitsFencingBeforeChange(k, turn, m)',
       'false',
     ),
   },
