@@ -207,7 +207,7 @@ standbys_have(XLogRecPtr lsn, int mode)
 	confirmed = WalSndCtl->lsn[mode];
 	LWLockRelease(SyncRepLock);
 #endif
-	return confirmed >= lsn;
+	return confirmed >= lsn && DistinctStandbysHave(lsn, mode);
 }
 
 /*

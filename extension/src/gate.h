@@ -70,6 +70,13 @@ extern void GateDeferCancel(bool finishes_prepared);
 extern void GateAllowCancel(bool has_failed);
 extern void GateCheckDeferredCancel(void);
 
+/* distinct_standbys.c */
+extern Size StandbysShmemSize(void);
+extern void StandbysShmemInit(void);
+extern void StandbysAssignList(const char *names);
+extern void GateWatchSenderNames(void);
+extern bool DistinctStandbysHave(XLogRecPtr lsn, int mode);
+
 /* irreversible.c */
 extern bool GateIsIrreversibleStatement(Node *stmt);
 extern void GateBeforeFunction(Oid function);
@@ -82,6 +89,11 @@ extern void RegistryRefuseOtherWrites(void);
 
 /* restore_command.c */
 extern void GateGuardRestoreCommand(void);
+
+/* same_history.c */
+extern Size HistoryShmemSize(void);
+extern void HistoryShmemInit(void);
+extern void GateWatchWalReceiver(void);
 
 /* settings.c */
 extern struct config_generic *GateLookUpSetting(const char *name);

@@ -65,7 +65,7 @@ gate_shmem_request(void)
 	if (prev_shmem_request_hook)
 		prev_shmem_request_hook();
 #endif
-	RequestAddinShmemSpace(GateShmemSize());
+	RequestAddinShmemSpace(GateShmemSize() + StandbysShmemSize() + HistoryShmemSize());
 	PermitShmemRequest();
 }
 
@@ -76,6 +76,8 @@ gate_shmem_startup(void)
 		prev_shmem_startup_hook();
 	GateShmemInit();
 	PermitShmemInit();
+	StandbysShmemInit();
+	HistoryShmemInit();
 	GateBeforeRecovery();
 }
 
@@ -288,6 +290,8 @@ _PG_init(void)
 				  &gate_version, show_version);
 	PoolDefineSettings();
 	GateWatchStandbyNames();
+	GateWatchSenderNames();
+	GateWatchWalReceiver();
 	GateGuardRestoreCommand();
 	WatcherOpenLibrary();
 

@@ -41,6 +41,7 @@ assign_standby_names(const char *names, void *extra)
 		prev_assign_hook(names, extra);
 	GateAssignStandbyNames(names, checked_source == PGC_S_DEFAULT);
 	PermitAssignStandbyNames(names);
+	StandbysAssignList(names);
 }
 
 bool

@@ -245,7 +245,7 @@ gate_endstreaming(WalReceiverConn *conn, TimeLineID *next_tli)
 	ForceSyncCommit();
 }
 
-/* Call it at each commit.  A worker has one between loading the table and connecting. */
+/* Call it at each commit.  A worker has one before it connects. */
 void
 GateWatchSubscription(void)
 {

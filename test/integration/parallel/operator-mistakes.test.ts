@@ -235,7 +235,8 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
       const [before] = await overwritten.server.query<{ lsn: string }>(
         'select pg_last_wal_replay_lsn() as lsn',
       );
-      // With its slot, this standby streams before a worker can stop it.
+      // With its slot and without the gate, this standby streams before a worker can stop it.
+      await overwritten.server.changeSettings({ 'pg_keeper.gate': 'off' });
       await old.server.query(`select pg_create_physical_replication_slot('${slot}')`);
       await until(`the WAL of ${overwritten.name} is overwritten`, async () => {
         const rows = await old.server.poll(
@@ -243,6 +244,7 @@ describe('changes made without pgkeeper', { concurrency: false }, () => {
         );
         return rows.length > 0;
       });
+      await overwritten.server.changeSettings({ 'pg_keeper.gate': 'on' });
       for (const { worker } of [intact, overwritten, old]) worker.start();
       const verdicts = () => old.worker.decisions(wall).filter(({ reason }) => reason === 'wal-differs');
       // A claim that misses a vote needs a new epoch, which these standbys cannot flush. It then stays a claim.

@@ -342,10 +342,11 @@ export class Cluster implements Surroundings {
   }
 
   /**
-   * Whether no worker could re-point this standby yet. Until then, only PostgreSQL keeps it from following
+   * Whether this standby has no gate, and no worker could re-point it yet. Until then, only PostgreSQL keeps it from following
    * another history with the same timeline number.
    */
   #followsFiles(server: Server): boolean {
+    if (server.gate !== null) return false;
     const source = this.serverNamed(server.recovery.receiver?.host ?? '');
     if (this.hadStorm && source !== undefined && source.bornAt > server.recovery.pointedAt) return true;
     const host = this.hosts.find((candidate) => candidate.server === server);

@@ -19,8 +19,11 @@ export class GateModel {
   failedCommits = 0;
   /** False for the module of release 0.6.0. */
   knowsPermits = true;
-  /** A mutation: without the lease, a commit needs no confirmation, or one from any sender. Or the watcher ends no server. */
-  mistake: 'unconfirmed' | 'any-sender' | 'never-ends' | null = null;
+  /**
+   * A mutation: without the lease, a commit needs no confirmation, or one from any sender. Or the watcher ends no
+   * server. Or two senders of one standby both count. Or the WAL receiver compares no WAL.
+   */
+  mistake: 'unconfirmed' | 'any-sender' | 'never-ends' | 'counts-senders' | 'compares-no-wal' | null = null;
   permit: PermitModel;
   /** Counts the commits that were acknowledged without the lease. */
   permittedCommits = 0;

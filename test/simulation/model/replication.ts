@@ -173,7 +173,7 @@ export class WalReceiver {
 
 /**
  * Why PostgreSQL would refuse to stream, or null if it would not. Reports a merge of histories (S5) if the
- * timeline numbers agree and the contents do not.
+ * timeline numbers agree and the contents do not, unless the standby's gate compares them (I71).
  */
 function refuseStart(standby: Server, upstream: Server): string | null {
   const theirs = upstream.branch.tli;
@@ -195,6 +195,8 @@ function refuseStart(standby: Server, upstream: Server): string | null {
     holds(upstream.branch, upstream.end, standby.branch, standby.end) ||
     holds(standby.branch, standby.end, upstream.branch, upstream.end);
   if (!isSameHistory) {
+    if (standby.gate !== null && standby.gate.mistake !== 'compares-no-wal')
+      return 'the gate refuses another history';
     standby.around.watcher.merged(
       standby,
       `${standby.name} (${standby.branch}, ${standby.end}) streams from ${upstream.name} (${upstream.branch}, ${upstream.end})`,

@@ -57,13 +57,15 @@ function releaseWaiters(server: Server, sender: WalSender): void {
   if (server.inRecovery || sender.priority === 0 || sender.state !== 'streaming') return;
   const { quorum, needed } = sender.setting;
   // PostgreSQL counts two walsenders with one name as two standbys. This also happens briefly when a standby
-  // reconnects and its old walsender still exists, and k >= 2 then means k - 1. That is a documented limit
-  // (P42), and a slot prevents it. The model therefore counts each name once.
+  // reconnects and its old walsender still exists, and k >= 2 then means k - 1. The gate prevents that (I70).
+  // Without it, that is a known gap (P42). The model therefore counts each name once.
+  const countsSenders = server.gate?.mistake === 'counts-senders';
   if (server.waiters.length === 0 && server.released >= sender.flushed) return;
   const counted: WalSender[] = [];
   for (const [place, other] of server.senders.entries()) {
     if (other.priority === 0 || other.state !== 'streaming' || other.flushed <= 0) continue;
     if (
+      countsSenders ||
       !server.senders.some(
         (duplicate, at) => at > place && duplicate.name === other.name && duplicate.priority > 0,
       )

@@ -79,6 +79,7 @@ import { standbysWithOwnWal } from './6-no-lost-commit/standbys-with-own-wal.js'
 import { strictMode } from './6-no-lost-commit/strict-mode.js';
 import { zones } from './6-no-lost-commit/zones.js';
 import { bypassedPromotions } from './7-separate-histories/bypassed-promotions.js';
+import { gatedStreams } from './7-separate-histories/gated-streams.js';
 import { lostEpochs } from './7-separate-histories/lost-epochs.js';
 import { restoredMasters } from './7-separate-histories/restored-masters.js';
 import { timelineOrigins } from './7-separate-histories/timeline-origins.js';
@@ -195,7 +196,13 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...strictMode,
     ...zones,
   ],
-  '7-separate-histories': [...bypassedPromotions, ...lostEpochs, ...restoredMasters, ...timelineOrigins],
+  '7-separate-histories': [
+    ...bypassedPromotions,
+    ...gatedStreams,
+    ...lostEpochs,
+    ...restoredMasters,
+    ...timelineOrigins,
+  ],
   liveness: [
     ...blockedElections,
     ...brokenConfigurationFiles,

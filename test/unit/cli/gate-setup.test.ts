@@ -173,7 +173,8 @@ test('check warns of the known faults of an older gate', () => {
   for (const noCrash of [found(5, 170_012), found(4, 160_009), found(4, 180_006)])
     assert.match(
       noCrash,
-      /older release, so commits pass without a standby for a moment after an ALTER SYSTEM RESET ALL;/,
+      /older release, so a standby can .*, and commits pass without a standby for a moment after an ALTER SYSTEM RESET ALL;/,
     );
-  assert.match(found(6, 170_012), /^ok: /);
+  assert.match(found(6, 170_012), /^warning: n2 .* older release, so a standby can count twice/);
+  assert.match(found(7, 170_012), /^ok: /);
 });

@@ -43,6 +43,8 @@ test('a standby without slots is a warning if commits wait for two standbys', ()
     reported(slotFindings(clusterOf(slotless, { syncWished }), [factsOfServer('n2')]));
   assert.match(found(2), /^warning n2: manage_slots is off, .* counts twice/);
   assert.equal(found(1), '');
+  const gated = { n2: { poll: { ...slotless.n2.poll, gateVersion: 7 } } };
+  assert.equal(reported(slotFindings(clusterOf(gated, { syncWished: 2 }), [factsOfServer('n2')])), '');
 });
 
 test('commits that bypass the commit hold are a warning with sync off', () => {

@@ -31,7 +31,7 @@ export function slotFindings(cluster: ClusterPoll, facts: readonly ServerFacts[]
     ];
     // Invalid settings are reported elsewhere.
     if (settingsOfNode(poll, server.name).settings?.manageSlots === false)
-      return [...stranded, ...slotlessFindings(cluster, server)];
+      return poll.gateVersion ? stranded : [...stranded, ...slotlessFindings(cluster, server)];
     const others = names.filter((name) => name !== server.name);
     const found = [
       ...stranded,
@@ -65,7 +65,7 @@ function strandedFindings(server: ServerFacts, master: ServerFacts | undefined):
 
 /**
  * A slot admits one connection at a time. Without a slot, two connections of the same standby count as two
- * standbys (P42).
+ * standbys (P42). The commit gate prevents that, and one that is too old has a finding of its own.
  */
 function slotlessFindings({ registry }: ClusterPoll, server: ServerFacts): readonly Finding[] {
   if (registry.syncWished < 2) return [];
@@ -75,7 +75,7 @@ function slotlessFindings({ registry }: ClusterPoll, server: ServerFacts): reado
       server.name,
       'slots',
       `manage_slots is off, and commits wait for ${registry.syncWished} standbys: one that streams without a slot counts twice while its master has not noticed the end of its last connection`,
-      'pg_keeper.manage_slots = on; or give every standby a primary_slot_name, and every node that slot',
+      'load the commit gate; or set pg_keeper.manage_slots = on; or give every standby a primary_slot_name, and every node that slot',
     ),
   ];
 }

@@ -58,6 +58,9 @@ function knownFaults({ gateVersion, serverVersion }: Answered): readonly string[
     ...(canCrash
       ? ['a client may crash the server by cancelling a query beside a library such as PostGIS']
       : []),
+    ...(gateVersion < 7
+      ? ['a standby can count twice, or replay the WAL of two masters with one timeline number']
+      : []),
     ...(gateVersion < 6
       ? ['commits pass without a standby for a moment after an ALTER SYSTEM RESET ALL']
       : []),

@@ -5,10 +5,9 @@ import type { Stage } from '../stage.js';
 import { restartWorker } from '../steps/cluster.js';
 import type { Commit } from '../steps/streams.js';
 
-/** On this seed, a WAL receiver connects before the standby's worker has compared the two servers. */
-const knownGap = { heading: 'Histories that go wrong', seeds: [7], shows: /^S5: n2 .* streams from n1/ };
-
 const setting = { nodes: 3, names: 'ANY 1 (n1, n2, n3)' };
+/** Without the gate, a WAL receiver may connect before the standby's worker has compared the two servers. */
+const withGate = { ...setting, gate: true } as const;
 
 /** Returns an acknowledged commit that the backup lacks. The standbys and their workers run afterwards. */
 function restoreMaster(stage: Stage, writes = 100): Commit {
@@ -59,8 +58,7 @@ export const restoredMasters: readonly Scenario[] = [
   {
     name: 'I31 the master is restored from a backup and runs without its worker',
     why: 'the standbys still point at it, and PostgreSQL would stream its new WAL over theirs',
-    setting,
-    knownGap,
+    setting: withGate,
     script(stage) {
       restoreMaster(stage);
       stage.host('n1').powerOn();
@@ -78,8 +76,7 @@ export const restoredMasters: readonly Scenario[] = [
   {
     name: 'I31 a restored master writes past its standbys before its worker starts',
     why: 'neither the positions nor the WAL that it has left show that it lacks WAL of the standbys',
-    setting,
-    knownGap,
+    setting: withGate,
     script(stage) {
       const commit = restoreMaster(stage);
       stage.host('n1').powerOn();
