@@ -44,6 +44,17 @@ export function hasServerProcess(
   return false;
 }
 
+/**
+ * False if only leftovers are there, such as a log collector that is slow to exit. A postmaster whose postmaster.pid
+ * was removed is recognised by its children.
+ */
+export function hasPostmaster(dataDirectory: string): boolean {
+  const named = readPidFile(dataDirectory).pid;
+  const all = serverProcesses(dataDirectory);
+  const parents = new Set(all.map(({ parent }) => parent));
+  return all.some(({ pid }) => (pid === named || parents.has(pid)) && !hasExited(pid));
+}
+
 /** The process with that pid, if it lives and belongs to the server. */
 export function findServerProcess(dataDirectory: string, pid: number): ServerProcess | null {
   const [found = null] = scanServerProcesses(dataDirectory, [pid]);

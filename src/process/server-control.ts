@@ -38,11 +38,12 @@ import { endOrphanedRewind, finishSwap, readUnfinished, type Unfinished } from '
 import { forgetHandover, writeFence, writeStandbySignal } from './fence-files.js';
 import { completeForkSegment } from './fork-segment.js';
 import { dropMissingGate } from './gate-library.js';
-import { endAllProcesses, untilKilledHaveExited } from './kill.js';
+import { endAllProcesses, endLeftovers, untilKilledHaveExited } from './kill.js';
 import { type KnownNode, knownNodes, rememberNodes } from './known-nodes.js';
 import { learnLogFile, logFileForStart } from './log-file.js';
 import { postmasterEnvironment } from './postmaster.js';
-import { hasServerProcess, serverProcesses } from './processes.js';
+import { readPidFile } from './pid-file.js';
+import { hasPostmaster, hasServerProcess, serverProcesses } from './processes.js';
 import { unknownFormatIn } from './readable-formats.js';
 import { type CommandResult, describeFailure, runnerFor, runProgram, runShell } from './run-command.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
@@ -63,8 +64,6 @@ import { endLogicalWalSenders, endWalReceiver, endWalSender } from './terminate.
 /** A working disk creates a file in less time than this. */
 const signalTimeoutMs = 100;
 const stopPollMs = 100;
-/** The kernel takes seconds to free a large shared memory. */
-const exitTimeoutMs = 10_000;
 /** A worker starts a server that it has fenced within this time, unless the cluster is paused. */
 const fencedStartMs = 5000;
 
@@ -353,7 +352,7 @@ class LocalServerControl implements ServerControl {
     ];
     const result = await this.#run(command, 'pg_ctl', args, timeoutMs + 5000, serverEnvironment(this.#data));
     // A standby that is still replaying at the timeout counts as started.
-    if (hasServerProcess(this.#data)) return null;
+    if (hasPostmaster(this.#data)) return null;
     if (!result.ok) return describeFailure('starting the server', result, timeoutMs) + log.complaints();
     // start_command may return before the server is there. The exit code of pg_ctl proves nothing (P49).
     return command === '' ? `starting the server: it has exited${log.complaints()}` : null;
@@ -370,8 +369,8 @@ class LocalServerControl implements ServerControl {
   }
 
   async stop(mode: 'fast' | 'immediate', timeoutMs: number): Promise<void> {
-    const running = new Set(serverProcesses(this.#data).map(({ pid }) => pid));
-    if (running.size === 0) return;
+    const running = serverProcesses(this.#data).map(({ pid }) => pid);
+    if (running.length === 0) return;
     const args = this.#stopArguments(mode, timeoutMs);
     const until = performance.now() + timeoutMs;
     const fencings = this.#fencings;
@@ -386,21 +385,24 @@ class LocalServerControl implements ServerControl {
       this.#options.stopCommand() !== '' &&
       performance.now() < until &&
       this.#fencings === fencings &&
-      hasServerProcess(this.#data)
+      hasPostmaster(this.#data)
     )
       result = await this.#run('', 'pg_ctl', args, timeoutMs + 5000);
-    if (!result.ok && hasServerProcess(this.#data))
-      throw new Error(describeFailure('stopping the server', result, timeoutMs));
-    // pg_ctl returns when postmaster.pid is gone. Until the processes have exited, they would pass for a running server.
-    const exitBy = Math.min(until, performance.now() + exitTimeoutMs);
-    while (hasServerProcess(this.#data, (one) => running.has(one.pid)) && performance.now() < exitBy)
-      await delay(10);
+    await this.#finishStop(result, running, timeoutMs);
   }
 
   async stopDirectly(timeoutMs: number): Promise<void> {
+    const running = serverProcesses(this.#data).map(({ pid }) => pid);
     const result = await this.#run('', 'pg_ctl', this.#stopArguments('fast', timeoutMs), timeoutMs + 5000);
-    if (!result.ok && hasServerProcess(this.#data))
+    await this.#finishStop(result, running, timeoutMs);
+  }
+
+  /** pg_ctl returns when postmaster.pid is gone. Some of the processes that were `running` may still be there. */
+  async #finishStop(result: CommandResult, running: readonly number[], timeoutMs: number): Promise<void> {
+    if (!result.ok && hasPostmaster(this.#data))
       throw new Error(describeFailure('stopping the server', result, timeoutMs));
+    const isStillUp = running.includes(readPidFile(this.#data).pid ?? 0) && hasPostmaster(this.#data);
+    if (!isStillUp) await endLeftovers(this.#data, running, timeoutMs);
   }
 
   #stopArguments(mode: 'fast' | 'immediate', timeoutMs: number): readonly string[] {
@@ -439,7 +441,7 @@ class LocalServerControl implements ServerControl {
         await endLogicalWalSenders(this.#data, consumers);
     if (isFenced()) await delay(fencedStartMs);
     // The worker or a supervisor may have started the server.
-    if (hasServerProcess(this.#data)) return;
+    if (hasPostmaster(this.#data)) return;
     if (isFenced()) return this.start(timeoutMs);
     const failure = await this.#startOnce(timeoutMs, logFile);
     if (failure !== null) throw new Error(failure);

@@ -10,6 +10,7 @@ import { lastValue, readConfigurationFile } from '../process/configuration-file.
 import { endOrphanedRewind } from '../process/copy/unfinished-data.js';
 import { replaceFile } from '../process/files/durable.js';
 import { findMaster } from '../process/known-nodes.js';
+import { hasPostmaster } from '../process/processes.js';
 import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { unknownControlFormat } from '../process/readable-formats.js';
 import { standbyLimits } from '../process/standby-limits.js';
@@ -73,7 +74,7 @@ export function prepareNode({ options, logger }: Run, files: NodeFiles, programs
 
 /** Another node may have become master since this server last ran, also if it was stopped cleanly. */
 export async function bootServer({ options: { dataDirectory, name }, logger }: Run): Promise<void> {
-  if (isRunning(dataDirectory)) return;
+  if (hasPostmaster(dataDirectory)) return;
   const control = bareControl(() => dataDirectory);
   if (!isStandby(dataDirectory)) {
     logger.info(

@@ -14,7 +14,7 @@ import { messageOf } from '../../text/error-text.js';
 import { findDataDirectory } from '../data-directory.js';
 import { hasFinishedStartup } from '../pid-file.js';
 import { runningPostmaster, stoppingPostmaster } from '../postmaster.js';
-import { hasServerProcess } from '../processes.js';
+import { hasPostmaster } from '../processes.js';
 import { readFileOrEmpty } from '../read-file-or-empty.js';
 import { runProgram } from '../run-command.js';
 import { lastBinDirectory } from '../start-configuration.js';
@@ -207,7 +207,7 @@ export class ServerUnit {
       hasRun ||= runs;
       const now = performance.now();
       if (now < until && (runs || (!hasRun && now < job.endedAt + appearTimeoutMs))) continue;
-      if (hasServerProcess(data)) return null;
+      if (hasPostmaster(data)) return null;
       const detail = job.output.trim().split('\n').join(' | ');
       return `starting ${unit.name}: ${detail || `the server does not run; see journalctl -u ${unit.name}`}`;
     }

@@ -8,7 +8,7 @@ import { type DataDirectory, readDataDirectory } from '../../process/data-direct
 import { resolveRoute } from '../../process/files/route.js';
 import { learnLogFile } from '../../process/log-file.js';
 import { hasFinishedStartup } from '../../process/pid-file.js';
-import { hasServerProcess } from '../../process/processes.js';
+import { hasPostmaster, hasServerProcess } from '../../process/processes.js';
 import { createServerControl, type ServerControl } from '../../process/server-control.js';
 import { ruleFilePath } from '../../process/start-configuration.js';
 import type { StartFault } from '../../settings/cluster/start-fault.js';
@@ -73,7 +73,7 @@ export async function startServer(
   unit = server.services?.server ?? null,
 ): Promise<void> {
   const { dataDirectory, timeoutMs } = server;
-  if (isRunning(dataDirectory)) return;
+  if (existsSync(dataDirectory) && hasPostmaster(dataDirectory)) return;
   // The start job of such a unit lasts until the server has replayed its WAL, which has no time limit.
   const notifies = unit !== null && (await unitProperty(unit, 'Type')).startsWith('notify');
   if (unit !== null) await systemctl('restart', ...(notifies ? ['--no-block'] : []), unit);

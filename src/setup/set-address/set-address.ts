@@ -31,7 +31,7 @@ import { lastValue } from '../../process/configuration-file.js';
 import { conninfoOfServer, type DataDirectory } from '../../process/data-directory.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { localPlatform } from '../../process/platform.js';
-import { hasServerProcess } from '../../process/processes.js';
+import { hasPostmaster } from '../../process/processes.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { isMarkedStopped, markStarting } from '../../process/stop-mark.js';
 import { CommandFailure, type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
@@ -91,7 +91,7 @@ export async function runSetAddress(
     throw refused(`no worker runs for the server in ${path}`, [
       `Start it (${howTo('start-worker', localPlatform(path))}), then run this again.`,
     ]);
-  const corrected = !hasServerProcess(path) ? await startServer(local, requested) : [];
+  const corrected = !hasPostmaster(path) ? await startServer(local, requested) : [];
   const sight = await readFirstState(local, corrected.length > 0);
   const { registry } = sight;
   const changes = changesFor(requested, registry);

@@ -16,7 +16,7 @@ import { changeConfiguration } from '../../process/configuration-change.js';
 import { readControlFile } from '../../process/control-file.js';
 import { moveEntry, removeEntry } from '../../process/files/durable.js';
 import { findPostgres } from '../../process/find-postgres.js';
-import { hasServerProcess } from '../../process/processes.js';
+import { hasPostmaster, hasServerProcess } from '../../process/processes.js';
 import { markResuming } from '../../process/stop-mark.js';
 import { type Journal, writeJournal } from '../../process/upgrade-journal.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -321,7 +321,7 @@ export class MasterUpgrade {
     this.#stopListening();
     await relocate(dataDirectory, findPostgres(journal.upgrade.plan.newBin));
     await reloadSettings();
-    if (!hasServerProcess(dataDirectory)) await control.startAsItIs(startTimeoutMs);
+    if (!hasPostmaster(dataDirectory)) await control.startAsItIs(startTimeoutMs);
     await writeJournal(dataDirectory, { ...journal, phase: 'finishing' });
   }
 }
