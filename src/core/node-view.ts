@@ -3,6 +3,7 @@
  * and no decision depends on it. A view holds no conninfo.
  */
 
+import { isCutOff } from './detection/cut-off.js';
 import { lapseOfMaster } from './detection/master-lease.js';
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
@@ -32,7 +33,7 @@ export interface NodeView {
   readonly hasPermit?: boolean;
   /** The local server must get no new writers. False with a permit, and until a new worker has polled it. */
   readonly hasSteppedDown?: boolean;
-  /** The local server is a standby that is fit for reads. It need not be streaming. */
+  /** The local server is a standby that is fit for reads. It need not be streaming, but it is not cut off from a master. */
   readonly isReplica: boolean;
   /** The server is registered as a replica, and not as a node. */
   readonly isNonVoting?: boolean;
@@ -84,7 +85,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
   const own = ownLink(k);
   const local = own.session === 'open' ? own.observation : null;
   const leaseLeftMs = role.kind === 'master' && !role.usesPermit ? Math.max(0, leaseUntil(k) - now) : 0;
-  const isReplica = local !== null && servesReads(k, local);
+  const isReplica = local !== null && servesReads(k, local) && !isCutOff(k, now);
   const isPrimary =
     role.kind === 'master' && leaseLeftMs > 0 && local !== null && acknowledges(k, role, local, now);
   const hasPermit = isSpared(k);

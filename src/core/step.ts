@@ -3,6 +3,7 @@
  * dispatches. Time is the worker's monotonic clock in ms, and `wakeAt` requests the next wake-up.
  */
 
+import { ingestFreshness } from './detection/cut-off.js';
 import { searchMaster } from './detection/master-search.js';
 import { watchVoters } from './detection/polling.js';
 import { ingestHearing, ingestIndirectAnswer } from './detection/suspicion.js';
@@ -147,6 +148,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     ingestReport(k, arrived);
     ingestFailoverRequest(k, arrived);
     ingestHearing(k, arrived);
+    ingestFreshness(k, arrived);
     ingestMasterPosition(k, arrived);
     revokeAcceptedLossIfMasterHeard(k, arrived);
     forgetDroppedSchema(k, turn, arrived);

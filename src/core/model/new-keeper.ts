@@ -77,6 +77,12 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     awaitedStandby: null,
     clusterStateInDoubt: true,
     seenMasterEpoch: -1,
+    freshness: {
+      walAt: Number.NEGATIVE_INFINITY,
+      received: null,
+      notMasterAt: new Map(),
+      unusedAt: new Map(),
+    },
     seenMasterAt: Number.NEGATIVE_INFINITY,
     seenByPeerAt: Number.NEGATIVE_INFINITY,
     shortRetry: null,

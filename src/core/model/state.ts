@@ -343,6 +343,17 @@ export interface Keeper {
    * (links/local-cluster-state.ts).
    */
   clusterStateInDoubt: boolean;
+  /** What detection/cut-off.ts knows. The maps are by name, and outlast the links, which a replica keeps only briefly. */
+  readonly freshness: {
+    /** When the local standby last got a master's WAL, or had all of it. */
+    walAt: number;
+    /** Its position at the last poll. */
+    received: Lsn | null;
+    /** When each server was last known to be no master. */
+    readonly notMasterAt: Map<string, number>;
+    /** When each voter was last known to support no master. */
+    readonly unusedAt: Map<string, number>;
+  };
   /** Epoch whose master this worker has itself seen writable. */
   seenMasterEpoch: number;
   seenMasterAt: number;
