@@ -108,6 +108,11 @@ export interface Pools {
   expectResume?(request: number | null): void;
 }
 
+/** Reports with one `losses-found` event. */
+export interface LossSearch {
+  find(request: number, target: string): void;
+}
+
 /** Reports with one `target-warmed` event. */
 export interface Warming {
   warm(request: number, target: string, timeoutMs: number): void;
@@ -149,6 +154,7 @@ export interface Ports {
   readonly hooks: Hooks;
   readonly pools: Pools;
   readonly log: DecisionLog;
+  readonly losses?: LossSearch;
   readonly warming?: Warming;
   readonly guard?: Guard;
   readonly gate?: Gate;

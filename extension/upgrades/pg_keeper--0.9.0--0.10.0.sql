@@ -9,6 +9,42 @@ language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
 as $$ select '0.10.0'::text $$;
 
+create or replace function pgkeeper.registry_json() returns jsonb
+language sql stable
+set search_path = pg_catalog, pg_temp
+as $$
+  select coalesce(jsonb_agg(v.voter order by v.seqno), '[]')
+  from (select n.seqno, jsonb_build_object('name', n.name, 'kind', 'node', 'conninfo', n.conninfo,
+                                           'database', current_database(), 'seqno', n.seqno)
+                        || jsonb_strip_nulls(jsonb_build_object(
+                             'maintenance', nullif(p.maintenance, false), 'priority', p.priority, 'zone', z.zone,
+                             'replicationHost', h.host, 'formerReplicationHost', h.former_host,
+                             'pause', (select nullif(c.pause, 'off') from pgkeeper.cluster_plan c)))
+                        || coalesce((select jsonb_build_object('request', jsonb_build_object(
+                                              'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch)
+                                              || jsonb_strip_nulls(jsonb_build_object('checksProxies', r.options -> 'check_proxies',
+                                                                                      'checksLosses', r.options -> 'check_losses')))
+                                     from pgkeeper.requests r
+                                     where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}')
+                        || coalesce((select jsonb_build_object('replicas', jsonb_agg(jsonb_build_object(
+                                              'name', r.name, 'conninfo', r.conninfo, 'upstream', r.upstream, 'seqno', r.seqno) order by r.seqno))
+                                     from pgkeeper.replica_info r
+                                     where n.seqno = (select min(f.seqno) from pgkeeper.node_info f)
+                                     having count(*) > 0), '{}') as voter
+        from pgkeeper.node_info n
+        left join pgkeeper.node_plan p on p.name = n.name
+        left join pgkeeper.replication_hosts h on h.name = n.name
+        left join pgkeeper.zones z on z.name = n.name
+        union all
+        select w.seqno, jsonb_build_object('name', w.name, 'kind', 'witness', 'conninfo', w.conninfo,
+                                           'database', w.database, 'seqno', w.seqno,
+                                           'identity', jsonb_build_object('token', w.token, 'systemIdentifier', w.system_identifier,
+                                                                          'timeline', w.timeline, 'address', w.address))
+                        || jsonb_strip_nulls(jsonb_build_object('zone', z.zone))
+        from pgkeeper.witness_info w
+        left join pgkeeper.zones z on z.name = w.name) v
+$$;
+
 create or replace function pgkeeper.give_way() returns void
 language plpgsql volatile
 set search_path = pg_catalog, pg_temp
@@ -196,5 +232,89 @@ begin
     from pgkeeper.cluster_state c;
   perform pgkeeper.show_statement(logged);
   return true;
+end
+$$;
+
+create or replace function pgkeeper.switchover(target text default null) returns bigint
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  state  record;
+  other  record;
+  asked  bigint;
+  done   text;
+  warm   constant integer := substring(current_setting('pg_keeper.warm_ms', true) from '^[0-9]{1,9}$');
+  forced constant boolean := coalesce(nullif(current_setting('pg_keeper.force_switchover', true), '')::boolean, false);
+  lossy  constant boolean := coalesce(nullif(current_setting('pg_keeper.accept_data_loss', true), '')::boolean, false);
+begin
+  done := pgkeeper.begin_change('switchover', null);
+  if done is not null then
+    return done::bigint;
+  end if;
+  if target is not null and pgkeeper.check_planned_node('switchover', target) then
+    raise exception 'switchover: "%" is the master already', target
+      using errcode = 'invalid_parameter_value', hint = 'Name a standby, or omit the target to use the best one.';
+  end if;
+  select c.epoch, c.master into strict state from pgkeeper.cluster_state c for update;
+  if state.master is null then
+    raise exception 'switchover: no node is registered'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register the master, then its standbys: SELECT pgkeeper.add_node(...).';
+  elsif (select count(*) < 2 from pgkeeper.node_info) then
+    raise exception 'switchover: there is no other node to hand over to'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Register a standby: SELECT pgkeeper.add_node(...).';
+  end if;
+  select r.id, r.kind, r.state into other from pgkeeper.requests r where r.state in ('asked', 'running', 'handing-over');
+  if found then
+    raise exception 'switchover: another % is under way (request %, %)', other.kind, other.id, other.state
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Wait until that request has ended; pgkeeper.requests shows what becomes of it.';
+  end if;
+  if target is null and (select c.pause <> 'off' from pgkeeper.cluster_plan c) then
+    raise exception 'switchover: the cluster is paused, so no target is chosen automatically'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Name the target, or SELECT pgkeeper.resume() first.';
+  end if;
+  if not pgkeeper.worker_beside(state.master) then
+    raise exception 'switchover: the worker of the master "%" is not connected', state.master
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Start it (pgkeeper worker): it carries out the switchover.';
+  end if;
+  insert into pgkeeper.requests (kind, target, epoch, options)
+    values ('switchover', switchover.target, state.epoch,
+            jsonb_strip_nulls(jsonb_build_object('warm_ms', warm, 'check_proxies', nullif(not forced, false),
+                                                 'check_losses', nullif(not lossy, false))))
+    returning id into asked;
+  return asked;
+end
+$$;
+
+create or replace function pgkeeper.failover(target text, accept_data_loss boolean default false) returns bigint
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+as $$
+declare
+  master text;
+begin
+  perform pgkeeper.check_planned_node('failover', target);
+  if pg_is_in_recovery() then
+    raise exception 'failover: this server is a standby, so it cannot store the request'
+      using errcode = 'read_only_sql_transaction',
+            hint = format('If automatic failover is blocked, run on any host: pgkeeper failover %s. Or call the function '
+                          'failover_here on that standby, and keep the session open. If the master is running, '
+                          'use pgkeeper.switchover on the master.', quote_ident(target));
+  end if;
+  if accept_data_loss is null then
+    raise exception 'failover: accept_data_loss must not be NULL'
+      using errcode = 'null_value_not_allowed', hint = 'Give true or false.';
+  end if;
+  select n.name into master from pgkeeper.node_info n where n.is_master;
+  if target = master then
+    raise exception 'failover: "%" is the master already, and takes writes', target
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
+  raise notice 'the master "%" takes writes, so this is a switchover: no commit is lost', master;
+  if accept_data_loss then
+    perform set_config('pg_keeper.accept_data_loss', 'on', true);
+  end if;
+  return pgkeeper.switchover(target);
 end
 $$;

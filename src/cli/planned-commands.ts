@@ -13,6 +13,7 @@ export function addPlannedWork(program: Command, finish: Finish): void {
   addConnectionOptions(switchover)
     .option('--candidate <node>', 'the standby to promote, instead of the argument')
     .option('--force', 'switch over even if a running HAProxy cannot reach the target')
+    .option('--accept-data-loss', 'switch over even if rows of unlogged tables or replication slots are lost')
     .option('--dry-run', 'print every check and change nothing')
     .option('--timeout <duration>', 'how long to wait', '10min')
     .option('--json', 'print JSON')
@@ -25,8 +26,8 @@ export function addPlannedWork(program: Command, finish: Finish): void {
     .summary('Restart PostgreSQL on one node, or on all in a safe order')
     .description(
       'Restart PostgreSQL on one node, or on all: the standbys one at a time, then the master by a ' +
-        'switchover. If max_connections or a similar limit is lowered, the master restarts first, in ' +
-        'place. Run it on any node.',
+        'switchover. The master restarts in place if a switchover would lose unlogged tables or slots, or if ' +
+        'max_connections or a similar limit is lowered. Run it on any node.',
     )
     .argument('[node]', 'the node to restart (default: all)');
   addConnectionOptions(restart)
@@ -34,11 +35,11 @@ export function addPlannedWork(program: Command, finish: Finish): void {
       '--pending',
       'restart only the nodes that need it, for a changed setting or an updated PostgreSQL',
     )
-    .option('--in-place', 'restart the master without a switchover, to keep its slots and unlogged tables')
+    .option('--in-place', 'restart the master without a switchover')
     .addOption(
       new Option(
         '--switchover',
-        'do not ask for confirmation if the switchover would lose data, such as unlogged tables',
+        'switch over even if that loses unlogged tables or replication slots',
       ).conflicts('inPlace'),
     )
     .option('--dry-run', 'run the checks, print the order and change nothing')

@@ -31,6 +31,7 @@ import { Scheduler } from './jobs/scheduler.js';
 import { situationAtStart, situationOf } from './jobs/situation.js';
 import { awaitJointStop } from './joint-stop.js';
 import { LiveSettings, outerSourceOf } from './live-settings.js';
+import { lossSearch } from './loss-search.js';
 import { Routing } from './routing.js';
 import { shownSettings } from './shown-settings.js';
 import { handOver } from './switchover-at-stop.js';
@@ -146,11 +147,19 @@ export class Daemon {
       { ...settings, conninfoOf: (node) => this.#worker.conninfoOf(node), situation: () => this.#situation },
       emit,
     );
+    const losses = lossSearch(
+      {
+        ownConninfo: settings.ownConninfo,
+        dataDirectory: () => disk.dataDirectory,
+        isStopping: () => this.#situation.isStopping(),
+      },
+      emit,
+    );
     this.#worker = new Worker(
       this.#live.core,
       (receive) => {
         toWorker = receive;
-        return { ...ports, ...this.#hooks.portsFor(emit), warming, log };
+        return { ...ports, ...this.#hooks.portsFor(emit), losses, warming, log };
       },
       (view) => this.#show(view),
       () => {
@@ -172,6 +181,7 @@ export class Daemon {
       sources: request,
       binDirectoryFrom: outerSourceOf(loaded, 'bin_directory'),
       eventHook: this.#hooks.event,
+      poolConsoles: this.#hooks.poolConsoles,
       unresumedPools: this.#hooks.unresumedPools,
       lastTakeover: () => tally.lastTakeover,
       listenerDates: () => this.#http.endDates(),

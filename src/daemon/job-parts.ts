@@ -53,6 +53,7 @@ import { ProxyWatch } from './jobs/proxy-watch.js';
 import { ReadinessWatch } from './jobs/readiness/readiness-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
 import { RemovedNode } from './jobs/removed-node.js';
+import { RestartPause } from './jobs/restart-pause.js';
 import { RestartService } from './jobs/restart-service.js';
 import type { Scheduler } from './jobs/scheduler.js';
 import { SecondMasterWatch } from './jobs/second-master-watch.js';
@@ -137,6 +138,7 @@ export interface JobOptions {
   /** The flag or variable that sets bin_directory for this worker, or null. */
   readonly binDirectoryFrom: string | null;
   readonly eventHook: Pick<EventHook, 'error' | 'test' | 'page'>;
+  readonly poolConsoles: () => readonly string[];
   readonly unresumedPools: () => readonly string[];
   readonly lastTakeover: () => Takeover | null;
   readonly listenerDates: () => readonly EndDate[];
@@ -335,6 +337,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...common,
       view: () => situation().view,
       restart: async () => control.restart(restartTimeoutMs, await logicalConsumers(ownConninfo)),
+      pause: new RestartPause({ ...common, worker, consoles: options.poolConsoles }),
       ...restartChecks,
       stop: options.stopForCluster,
       testPage: () => options.eventHook.test(),

@@ -105,11 +105,16 @@ const leftoverMs = 1000;
  * Ends the processes `pids` of a server whose postmaster is gone, because they would pass for a running server. They
  * have nothing left to write but log lines. A server that somebody starts meanwhile is not touched.
  */
-export async function endLeftovers(dataDirectory: string, pids: readonly number[], timeoutMs: number): Promise<void> {
+export async function endLeftovers(
+  dataDirectory: string,
+  pids: readonly number[],
+  timeoutMs: number,
+): Promise<void> {
   const since = performance.now();
   const left = (): readonly ServerProcess[] => [...scanServerProcesses(dataDirectory, pids)];
   for (; left().length > 0 && performance.now() < since + leftoverMs + timeoutMs; await delay(10))
-    if (performance.now() > since + leftoverMs) signalEach(scanServerProcesses(dataDirectory, pids), 'SIGKILL');
+    if (performance.now() > since + leftoverMs)
+      signalEach(scanServerProcesses(dataDirectory, pids), 'SIGKILL');
 }
 
 const readStatus = ({ pid }: ServerProcess): string => readFileOrEmpty(`/proc/${pid}/status`);

@@ -467,6 +467,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
     'The old master could not be restarted after an aborted switchover, so an election follows.',
     'Check whether a service manager started PostgreSQL during the switchover. If so, configure the service manager not to restart PostgreSQL after a clean shutdown.',
   ],
+  'pools-pausing': ['PgBouncer is paused while the master restarts in place, so clients wait.', null],
   'pools-paused': ['PgBouncer was paused for a switchover, so clients wait.', null],
   'pools-resumed': ['PgBouncer was resumed.', null],
   'pools-resume-failed': [

@@ -42,6 +42,8 @@ export function perform(effect: Effect, ports: Ports, conninfoOf: (voter: string
       return ports.server.retire(effect.names, effect.diverged);
     case 'start-server':
       return ports.server.start(effect.as);
+    case 'find-losses':
+      return ports.losses?.find(effect.request, effect.target);
     case 'warm-target':
       return ports.warming?.warm(effect.request, effect.target, effect.timeoutMs);
     case 'checkpoint-own':

@@ -1,4 +1,4 @@
--- Makes another node the master. On a running master this requests a switchover, which loses nothing. A
+-- Makes another node the master. On a running master this requests a switchover, which loses no commit. A
 -- standby cannot store a request, so there the error explains how to request a failover.
 
 create function pgkeeper.failover(target text, accept_data_loss boolean default false) returns bigint
@@ -25,7 +25,10 @@ begin
     raise exception 'failover: "%" is the master already, and takes writes', target
       using errcode = 'object_not_in_prerequisite_state';
   end if;
-  raise notice 'the master "%" takes writes, so this is a switchover: nothing is lost', master;
+  raise notice 'the master "%" takes writes, so this is a switchover: no commit is lost', master;
+  if accept_data_loss then
+    perform set_config('pg_keeper.accept_data_loss', 'on', true);
+  end if;
   return pgkeeper.switchover(target);
 end
 $$;

@@ -17,7 +17,8 @@ as $$
                              'pause', (select nullif(c.pause, 'off') from pgkeeper.cluster_plan c)))
                         || coalesce((select jsonb_build_object('request', jsonb_build_object(
                                               'id', r.id, 'kind', r.kind, 'target', r.target, 'state', r.state, 'epoch', r.epoch)
-                                              || jsonb_strip_nulls(jsonb_build_object('checksProxies', r.options -> 'check_proxies')))
+                                              || jsonb_strip_nulls(jsonb_build_object('checksProxies', r.options -> 'check_proxies',
+                                                                                      'checksLosses', r.options -> 'check_losses')))
                                      from pgkeeper.requests r
                                      where n.is_master and r.state in ('asked', 'running', 'handing-over')), '{}')
                         || coalesce((select jsonb_build_object('replicas', jsonb_agg(jsonb_build_object(

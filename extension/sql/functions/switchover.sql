@@ -3,6 +3,7 @@
 -- The row of cluster_state is locked first, which serialises concurrent requests.
 -- A command with a timeout sets pg_keeper.warm_ms for its transaction. The worker warms the target no longer.
 -- The worker refuses a target that a running proxy does not reach, unless pg_keeper.force_switchover is on.
+-- It refuses to lose rows of unlogged tables or replication slots, unless pg_keeper.accept_data_loss is on.
 
 create function pgkeeper.switchover(target text default null) returns bigint
 language plpgsql volatile
@@ -16,6 +17,7 @@ declare
   done   text;
   warm   constant integer := substring(current_setting('pg_keeper.warm_ms', true) from '^[0-9]{1,9}$');
   forced constant boolean := coalesce(nullif(current_setting('pg_keeper.force_switchover', true), '')::boolean, false);
+  lossy  constant boolean := coalesce(nullif(current_setting('pg_keeper.accept_data_loss', true), '')::boolean, false);
 begin
   done := pgkeeper.begin_change('switchover', null);
   if done is not null then
@@ -48,7 +50,8 @@ begin
   end if;
   insert into pgkeeper.requests (kind, target, epoch, options)
     values ('switchover', switchover.target, state.epoch,
-            jsonb_strip_nulls(jsonb_build_object('warm_ms', warm, 'check_proxies', nullif(not forced, false))))
+            jsonb_strip_nulls(jsonb_build_object('warm_ms', warm, 'check_proxies', nullif(not forced, false),
+                                                 'check_losses', nullif(not lossy, false))))
     returning id into asked;
   return asked;
 end

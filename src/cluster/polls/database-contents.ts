@@ -27,6 +27,8 @@ export interface DatabaseContents {
   /** The first few unlogged tables and sequences, quoted for SQL. */
   readonly unlogged: readonly string[];
   readonly unloggedCount: number;
+  /** One of them is a sequence, or a table with pages. The workers' role may not read the rows themselves. */
+  readonly hasUnloggedData?: boolean;
   /** The extensions that need a library. */
   readonly extensions: readonly string[];
   readonly changedCollations?: Probed['changedCollations'];
@@ -66,13 +68,14 @@ const sharedSql = `select array(${namesSql}) as names,
 
 /** The sequence of an unlogged table's column goes without saying. */
 const databaseSql = `with unlogged as (
-  select quote_ident(n.nspname) || '.' || quote_ident(c.relname) as name
+  select quote_ident(n.nspname) || '.' || quote_ident(c.relname) as name, pg_relation_size(c.oid) > 0 as has_data
   from pg_class c join pg_namespace n on n.oid = c.relnamespace
   where c.relpersistence = 'u' and (c.relkind = 'r' or c.relkind = 'S' and not exists (
     select from pg_depend d join pg_class t on t.oid = d.refobjid
     where d.classid = 'pg_class'::regclass and d.objid = c.oid and d.refclassid = 'pg_class'::regclass
       and t.relpersistence = 'u')))
-select array(select name from unlogged order by 1 limit 5) as unlogged,
+select array(select name from unlogged order by has_data is not true, 1 limit 5) as unlogged,
+  exists (select from unlogged where has_data) as "hasUnloggedData",
   (select count(*)::int from unlogged) as "unloggedCount",
   array(select e.extname::text from pg_extension e where exists (
     select from pg_depend d join pg_proc p on p.oid = d.objid

@@ -19,9 +19,10 @@ const pollMs = 100;
 const silentMs = 2000;
 
 const forceSql = `set_config('pg_keeper.force_switchover', 'on', true) as force`;
+const acceptSql = `set_config('pg_keeper.accept_data_loss', 'on', true) as accept`;
 
-/** The request of a master that stops. It is forced, because that master's clients would be cut off anyway. */
-export const handoverSql = `select pgkeeper.switchover($1)::int as id from ${forceSql}`;
+/** The request of a master that stops. Without it, that master's clients, unlogged rows and slots would be lost too. */
+export const handoverSql = `select pgkeeper.switchover($1)::int as id from ${forceSql}, ${acceptSql}`;
 
 /** What a move is assumed to need after the warming, at least. */
 const moveMs = 10_000;
@@ -33,11 +34,12 @@ const moveMs = 10_000;
 export function switchoverQuery(
   target: string | null,
   timeoutMs: number,
-  isForced = false,
+  { force, acceptDataLoss }: { readonly force?: boolean; readonly acceptDataLoss?: boolean } = {},
 ): [string, readonly unknown[]] {
   const warmMs = Math.min(Math.max(0, Math.floor((timeoutMs - moveMs) / 2)), 999_999_999);
   const sql = `select pgkeeper.switchover($1)::int as id from set_config('pg_keeper.warm_ms', $2, true) as warm`;
-  return [isForced ? `${sql}, ${forceSql}` : sql, [target, String(warmMs)]];
+  const parts = [sql, ...(force === true ? [forceSql] : []), ...(acceptDataLoss === true ? [acceptSql] : [])];
+  return [parts.join(', '), [target, String(warmMs)]];
 }
 
 /** Polls the request on whichever server is master. Returns null if it has not finished in time. */

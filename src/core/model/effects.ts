@@ -186,6 +186,8 @@ export type Effect =
   | { readonly kind: 'retire-server'; readonly names: string | null; readonly diverged: boolean }
   /** Always as a standby, except for a master that stopped its own server and still holds the lease. */
   | { readonly kind: 'start-server'; readonly as: 'standby' | 'master' }
+  /** Looks for unlogged rows and slots that a switchover to that node would lose. */
+  | { readonly kind: 'find-losses'; readonly request: number; readonly target: string }
   /** Has the target of a switchover read the blocks that the local server has in its buffers. */
   | {
       readonly kind: 'warm-target';

@@ -150,6 +150,8 @@ export type KeeperEvent =
       /** Those data were not copied anew, because there is no master to copy from. */
       readonly lacksSource?: boolean;
     }
+  /** `refusal` is null if nothing would be lost. */
+  | { readonly kind: 'losses-found'; readonly request: number; readonly refusal: string | null }
   /** `ok`: the target has read all that it was asked to read. */
   | {
       readonly kind: 'target-warmed';

@@ -189,7 +189,17 @@ export interface Handover {
   readonly request: number;
   /** The worker chooses it if the request names no node. */
   target: string | null;
-  phase: 'check' | 'accept' | 'warm' | 'checkpoint' | 'pause' | 'mark' | 'reach' | 'resume' | 'tell';
+  phase:
+    | 'check'
+    | 'losses'
+    | 'accept'
+    | 'warm'
+    | 'checkpoint'
+    | 'pause'
+    | 'mark'
+    | 'reach'
+    | 'resume'
+    | 'tell';
   since: number;
   sent: boolean;
   /** How many checkpoints this switchover has run. */

@@ -216,6 +216,7 @@ export const reasons = {
   'handed-over': '{target} has all WAL up to {end}; releasing the votes to it',
   'handover-broken-off': 'the handover to {target} was aborted: {why}; restarting this server as master',
   'handover-not-resumed': 'could not restart the local PostgreSQL server as master: {detail}',
+  'pools-pausing': 'pausing PgBouncer for a restart of the master',
   'pools-paused': 'paused PgBouncer after {tookMs} ms; clients are waiting',
   'pools-resumed': 'resumed PgBouncer: {resumed} of {named} were paused',
   'pools-resume-failed': 'could not resume PgBouncer: {detail}; retrying',

@@ -52,6 +52,8 @@ export interface OpenRequest {
   readonly epoch: number;
   /** The target must not be a `CutOffTarget`. A forced request lacks this, and so does one from SQL objects before 0.9.0. */
   readonly checksProxies?: true;
+  /** No rows of unlogged tables and no slots may be lost. Missing if the operator accepts that, and before 0.10.0. */
+  readonly checksLosses?: true;
 }
 
 /** A standby that a running proxy does not reach. */

@@ -31,6 +31,8 @@ import {
 /** How long a request waits for other changes to end, and for the polls that it is judged by. */
 const checkTimeoutMs = 10_000;
 const voteSlackMs = 2000;
+/** The search waits up to a minute for copies of slots. */
+const lossesTimeoutMs = 90_000;
 /** Added to the time limit of warming, for its report. */
 const warmSlackMs = 1000;
 /** A checkpoint of a large server takes minutes; it is no part of the outage. */
@@ -83,6 +85,10 @@ export function decideHandover(k: Keeper, turn: Turn, m: Master, observation: Ob
   switch (h.phase) {
     case 'check':
       decideCheck(k, turn, m, h, request, registry, observation);
+      return false;
+    case 'losses':
+      if (due(k, turn, h.since + lossesTimeoutMs))
+        fail(k, turn, h, 'the search for unlogged tables and slots did not finish in time');
       return false;
     case 'accept':
       if (!h.sent) h.sent = write(k, turn, h, 'running', `accepted by ${k.settings.name}`);
@@ -187,12 +193,21 @@ function decideCheck(
   const late = due(k, turn, h.since + Math.max(checkTimeoutMs, k.settings.leaseTtlMs + voteSlackMs));
   const verdict = evaluateRequest(k, turn, m, request, registry, observation, h.since, late);
   if (verdict.kind === 'wait') return;
-  if (verdict.kind === 'refused') {
-    note(k, turn, 'switchover-refused', { request: h.request, why: verdict.why });
-    return end(k, h, 'refused', verdict.why);
-  }
+  if (verdict.kind === 'refused') return refuse(k, turn, h, verdict.why);
   h.target = verdict.target;
-  note(k, turn, 'switchover-started', { request: h.request, target: verdict.target });
+  if (request.checksLosses !== true) return accept(k, turn, h);
+  turn.effects.push({ kind: 'find-losses', request: h.request, target: verdict.target });
+  enter(k, h, 'losses');
+  due(k, turn, h.since + lossesTimeoutMs);
+}
+
+function refuse(k: Keeper, turn: Turn, h: Handover, why: string): void {
+  note(k, turn, 'switchover-refused', { request: h.request, why });
+  end(k, h, 'refused', why);
+}
+
+function accept(k: Keeper, turn: Turn, h: Handover): void {
+  note(k, turn, 'switchover-started', { request: h.request, target: h.target ?? '-' });
   enter(k, h, 'accept');
 }
 
@@ -318,6 +333,8 @@ export function ingestHandover(
 ): void {
   const h = m.handover;
   if (h === null) return;
+  if (event.kind === 'losses-found' && h.phase === 'losses' && event.request === h.request)
+    return event.refusal === null ? accept(k, turn, h) : refuse(k, turn, h, event.refusal);
   if (event.kind === 'target-warmed' && h.phase === 'warm' && event.request === h.request) {
     const facts = { target: h.target ?? '-', detail: event.detail };
     note(k, turn, event.ok ? 'target-warmed' : 'target-not-warmed', facts);

@@ -18,6 +18,7 @@ export interface NodeHooks {
   /** The ports through which the core runs commands and pauses PgBouncer. */
   readonly portsFor: (emit: Emit) => { readonly hooks: CommandHooks; readonly pools: PgBouncerPools };
   /** The consoles of the pools that may still be paused. */
+  readonly poolConsoles: () => readonly string[];
   readonly unresumedPools: () => readonly string[];
 }
 
@@ -61,6 +62,7 @@ export function createHooks(
   });
   let pools: PgBouncerPools | null = null;
   return {
+    poolConsoles: () => outward().pgbouncer,
     unresumedPools: () => pools?.unresumed ?? [],
     role: new RoleHook({
       command: () => outward().roleCommand,

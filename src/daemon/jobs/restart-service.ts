@@ -17,6 +17,7 @@ import type { StartFault } from '../../settings/cluster/start-fault.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { parseState } from '../../text/worker-state.js';
 import type { WorkerView } from '../../worker/worker.js';
+import type { RestartPause } from './restart-pause.js';
 
 export interface RestartServiceOptions {
   readonly view: () => WorkerView;
@@ -25,6 +26,7 @@ export interface RestartServiceOptions {
   /** Runs the server's program, so only probes ask. Never rejects. */
   readonly startFaults: (timeoutMs: number) => Promise<readonly StartFault[]>;
   readonly restart: () => Promise<void>;
+  readonly pause: Pick<RestartPause, 'during' | 'resumeLeftover'>;
   /** Leaves the cluster and stops the server. Throws if it cannot. */
   readonly stop: (endsPause: boolean) => void;
   /** Resolves with the error of event_command, or with null. */
@@ -69,6 +71,7 @@ export class RestartService {
   /** The tokens of the standing requests that were already handled. */
   #handled: readonly string[] = [];
   #running: Promise<void> | null = null;
+  #wasMaster = false;
 
   constructor(options: RestartServiceOptions) {
     this.#options = options;
@@ -76,6 +79,10 @@ export class RestartService {
 
   /** Reads the requests on the local server. Returns true if more may follow. It does not wait for a restart. */
   async poll(client: pg.Client): Promise<boolean> {
+    const isMaster = parseState(this.#options.view().state).role === 'master';
+    if (isMaster && !this.#wasMaster && this.#running === null)
+      await this.#options.pause.resumeLeftover(client);
+    this.#wasMaster = isMaster;
     const requests = (await readRequests(client)).filter(({ kind }) => kind !== 'start');
     const fresh = requests.filter(({ token }) => !this.#handled.includes(token));
     this.#handled = requests.map(({ token }) => token);
@@ -105,7 +112,7 @@ export class RestartService {
     else if (kind === 'probe' || kind === 'probe-stop') void this.#probe(token, kind === 'probe');
     else if (kind === 'stop' || kind === 'stop-resume') this.#stop(token, kind === 'stop-resume');
     else
-      this.#running = this.#restart(token).finally(() => {
+      this.#running = this.#restart(token, kind === 'master').finally(() => {
         this.#running = null;
       });
   }
@@ -132,11 +139,11 @@ export class RestartService {
     }
   }
 
-  async #restart(token: string): Promise<void> {
-    const { restart, logger, ownConninfo, otherConninfos } = this.#options;
+  async #restart(token: string, isMaster: boolean): Promise<void> {
+    const { restart, pause, logger, ownConninfo, otherConninfos } = this.#options;
     logger.info('restarting the local PostgreSQL server, as requested by pgkeeper restart');
     try {
-      await restart();
+      await (isMaster ? pause.during(restart) : restart());
     } catch (error) {
       const detail = maskedMessageOf(error);
       logger.warn(`could not restart the local PostgreSQL server: ${detail}`);

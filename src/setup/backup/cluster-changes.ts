@@ -61,7 +61,7 @@ export class ClusterChanges {
 
   /** Refuses if one of these nodes could not be restarted now. */
   async refuseUnfitRestart(names: readonly string[]): Promise<void> {
-    const { nodes, skipped } = await this.#planRestart(false, false);
+    const { nodes, skipped } = await this.#planRestart(false);
     nodes.end();
     const left = skipped.find(({ node }) => names.includes(node));
     if (left !== undefined)
@@ -72,22 +72,17 @@ export class ClusterChanges {
 
   /** Restarts the nodes on which a setting waits, and returns their names. */
   async restartPending(): Promise<readonly string[]> {
-    let plan = await this.#planRestart(true, false);
-    if (plan.losesData) {
-      printStderr(
-        `a switchover would lose data, such as unlogged tables, so ${plan.master} restarts in place`,
-      );
-      plan.nodes.end();
-      plan = await this.#planRestart(true, true);
-    }
+    const plan = await this.#planRestart(true);
     for (const warning of plan.warnings) printStderr(`warning: ${warning}`);
     const { master } = await actingAs(this.#owner, () => carryOut(plan, this.#conninfo, this.#timeoutMs));
     this.#conninfo = this.#nodes.find(({ name }) => name === master)?.conninfo ?? this.#conninfo;
     return plan.steps.map(({ node }) => node);
   }
 
-  #planRestart(onlyPending: boolean, inPlace: boolean): Promise<Plan> {
-    return this.#onMaster((master) => planRestart(master, { node: null, onlyPending, inPlace }));
+  #planRestart(onlyPending: boolean): Promise<Plan> {
+    return this.#onMaster((master) =>
+      planRestart(master, { node: null, onlyPending, inPlace: false, acceptDataLoss: false }),
+    );
   }
 
   verifyArchive(tool: PgBackRest): Promise<string> {

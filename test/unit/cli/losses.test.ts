@@ -202,7 +202,7 @@ test('without the master, a failover names what the standby knows', () => {
 test('on request, the master restarts in place after its standbys', () => {
   const node = { isSelected: true, isCandidate: true, now: {}, next: {} };
   assert.deepEqual(
-    restartOrder({ ...node, name: 'n1', staysMaster: true }, [{ ...node, name: 'n2' }]).map(
+    restartOrder({ ...node, name: 'n1', staysBecause: 'you asked for that' }, [{ ...node, name: 'n2' }]).map(
       ({ action }) => action,
     ),
     ['restart-standby', 'restart-master'],

@@ -110,8 +110,10 @@ fi
 
 for node in "${surplus[@]}"; do
   if [ "$(query 'select name from pgkeeper.node_info where is_master')" = "$node" ]; then
+    # This pod goes away, and its unlogged tables with it. An image before 0.10.0 neither has nor needs the flag.
+    consent=$(pgkeeper switchover --help | grep -o -m1 -e --accept-data-loss || true)
     for target in "${kept[@]}"; do
-      if is_in_service "$target" && pgkeeper switchover "$target"; then break; fi
+      if is_in_service "$target" && pgkeeper switchover "$target" ${consent:+"$consent"}; then break; fi
     done
   fi
   pgkeeper del-node "$node"

@@ -4,7 +4,6 @@ import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { carryOut, describe, type Outcome } from '../../../cluster/requests/restart/carry-out.js';
 import { type Plan, planRestart } from '../../../cluster/requests/restart/plan.js';
-import { askYesNo } from '../../../terminal/confirmation.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { counted, print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseTimeout } from '../../../terminal/timeout-option.js';
@@ -24,15 +23,12 @@ export async function runRestart(node: string | undefined, options: RestartOptio
     node: node ?? null,
     onlyPending: options.pending === true,
     inPlace: options.inPlace === true,
+    acceptDataLoss: options.switchover === true,
   };
   const plan = await onMaster(conninfoOf(options), (session) => planRestart(session, selection));
   const isJson = options.json === true;
   for (const { node, why } of plan.skipped) printStderr(`skipping ${node}: ${why}`);
   for (const warning of plan.warnings) printStderr(`warning: ${warning}`);
-  if (await prefersInPlace(plan, options)) {
-    plan.nodes.end();
-    return runRestart(node, { ...options, inPlace: true });
-  }
   if (options.dryRun !== true && plan.steps.length > 0) {
     const { master, warnings } = await carryOut(plan, conninfoOf(options), timeoutMs, (failed) => {
       if (isJson) printJson(reportOf(plan, failed));
@@ -47,18 +43,6 @@ export async function runRestart(node: string | undefined, options: RestartOptio
   else if (plan.steps.length === 0) print('nothing to restart');
   else for (const [i, step] of plan.steps.entries()) print(`${i + 1}. ${describe(plan, step)}`);
   return exitCodes.done;
-}
-
-/** Offers a restart in place if the switchover would lose data. Asks only a person: a script goes on. */
-async function prefersInPlace({ losesData, master }: Plan, options: RestartOptions): Promise<boolean> {
-  if (!losesData || options.switchover === true) return false;
-  printStderr(
-    `With --in-place, ${master} stays master and keeps that. There are no writes during its restart, and a standby takes over if it is down for longer than the failover timeout.`,
-  );
-  const isWatched = process.stdout.isTTY && process.stderr.isTTY && options.json !== true;
-  return (
-    isWatched && options.dryRun !== true && askYesNo(`Restart ${master} in place, without a switchover?`)
-  );
 }
 
 function reportOf(plan: Plan, { state, done, master, reason }: Outcome): object {

@@ -25,6 +25,7 @@ import { mayReadFileSettingsSql } from '../../../postgres/client/file-settings.j
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { unknownNode } from '../../../terminal/unknown-node.js';
+import { lossConsent, lossRefusal } from './losses.js';
 import { poolWarnings } from './pools.js';
 
 export interface SwitchoverOptions extends ConnectionOptions {
@@ -32,6 +33,7 @@ export interface SwitchoverOptions extends ConnectionOptions {
   readonly candidate?: string;
   readonly dryRun?: boolean;
   readonly force?: boolean;
+  readonly acceptDataLoss?: boolean;
   readonly timeout: string;
 }
 
@@ -70,6 +72,9 @@ export async function dryRunSwitchover(target: string | null, options: Switchove
   if (target !== null) refuseTarget(cluster.registry, target);
   const pools = await pollPools(conninfo);
   const judged = predictSwitchover(cluster, target, options.force);
+  const losses = lossesOf(await pollMoveFacts(cluster), judged.target);
+  if (options.acceptDataLoss !== true && losses.some(({ needsConsent }) => needsConsent))
+    obstacles.push(`${lossRefusal}. ${lossConsent}`);
   const further = [
     ...pools.filter(({ isStopped }) => !isStopped),
     ...obstacles.flatMap((text) => (text === null ? [] : [{ ok: false, text }])),
@@ -80,7 +85,7 @@ export async function dryRunSwitchover(target: string | null, options: Switchove
     checks: [...judged.checks, ...further.map(({ ok, text }) => ({ ok, text, node: null }))],
   };
   const warnings = [
-    ...lossesOf(await pollMoveFacts(cluster), result.target).map(warningText),
+    ...losses.map(warningText),
     ...(result.would_be_done ? await masterStartWarnings(cluster, conninfo) : []),
     ...(await poolWarnings(pools, conninfo)),
   ];

@@ -34,7 +34,7 @@ import {
   waitForFormerMaster,
   warnOfNextStart,
 } from './former-master.js';
-import { warnOfLosses } from './losses.js';
+import { checkLosses } from './losses.js';
 import { poolWarnings } from './pools.js';
 
 interface NodeRow extends FormerMaster {
@@ -60,7 +60,7 @@ export async function runSwitchover(
     const { client, conninfo } = session;
     await requireLease(session, 'switchover', replaceMasterAdvice);
     const [losses, ofStart] = await Promise.all([
-      warnOfLosses(conninfo, target, timeoutMs),
+      checkLosses(conninfo, target, timeoutMs, options.acceptDataLoss === true),
       warnOfNextStart(conninfo, timeoutMs / 4),
       // The master's worker judges the request, so a failed poll is no reason to hold it back.
       awaitWorkers(session, target).catch(() => null),
@@ -72,7 +72,7 @@ export async function runSwitchover(
     try {
       const ask = async (text: string, values: readonly unknown[] = []) =>
         (await queryWithTimeout(client, text, values, answerTimeoutMs(until))).rows;
-      const [asked] = await ask(...switchoverQuery(target, until - performance.now(), options.force));
+      const [asked] = await ask(...switchoverQuery(target, until - performance.now(), options));
       const nodes: readonly NodeRow[] = await ask(
         'select name, conninfo, is_master from pgkeeper.node_info order by seqno',
       );

@@ -14,7 +14,10 @@ import { avoidedTargets, bestOf, predictSwitchover } from './switchover.js';
 
 export type HandoverChoice = { readonly target: string } | { readonly target: null; readonly why: string };
 
-/** Only a lost logical slot rules a node out. A node that every proxy reaches is preferred, and then the one with the fewest losses. */
+/**
+ * No loss prevents a handover, because the failover that would follow has it too. A node that keeps the logical slots
+ * is preferred, then one that every proxy reaches, and then the one with the fewest losses.
+ */
 export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
   const { cluster } = facts;
   const { registry } = cluster;
@@ -37,7 +40,8 @@ export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
   });
   const lossesAt = (name: string, rule: Loss['handover']): readonly Loss[] =>
     lossesOf(facts, name).filter(({ handover }) => handover === rule);
-  const allowed = candidates.filter((name) => lossesAt(name, 'refuses').length === 0);
+  const keeping = candidates.filter((name) => lossesAt(name, 'shuns').length === 0);
+  const allowed = keeping.length > 0 ? keeping : candidates;
   // A node that fails a check now may pass it within seconds, as after its own restart. The worker waits for that.
   const ready = allowed.filter((name) => predictSwitchover(cluster, name, true).would_be_done);
   const reached = ready.filter((name) => !avoidedTargets(cluster).includes(name));
@@ -45,11 +49,7 @@ export function handoverTarget(facts: MoveFacts, self: string): HandoverChoice {
   const fewest = Math.min(...usable.map((name) => lossesAt(name, 'avoids').length));
   const preferred = usable.filter((name) => lossesAt(name, 'avoids').length === fewest);
   const target = latestOf(cluster, preferred) ?? bestOf(cluster, allowed);
-  if (target !== null) return { target };
-  return none(
-    candidates.flatMap((name) => lossesAt(name, 'refuses'))[0]?.sentence ??
-      'no standby that keeps running can become master',
-  );
+  return target === null ? none('no standby that keeps running can become master') : { target };
 }
 
 /** Among equal nodes, the one that started last. In a rolling update, it is the one that will not stop next. */

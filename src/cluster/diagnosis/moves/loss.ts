@@ -8,8 +8,10 @@ export interface LossKind {
   readonly topic: string;
   /** passing: the loss can be avoided by waiting. curable: it can be repaired after the move. final: it cannot. */
   readonly outlook: 'passing' | 'curable' | 'final';
-  /** What a handover does about a node with this loss. It avoids one by preferring another node. */
-  readonly handover: 'refuses' | 'avoids' | 'ignores';
+  /** A handover prefers a node without a loss that it shuns, and then the one with the fewest that it avoids. */
+  readonly handover: 'shuns' | 'avoids' | 'ignores';
+  /** Rows or a slot would be gone, so a switchover needs --accept-data-loss. */
+  readonly needsConsent?: true;
   /** How long a switchover waits for a passing loss. */
   readonly waitMs?: number;
   /** `check` does not list the loss: it has a finding of its own for the cause, or nothing is wrong. */

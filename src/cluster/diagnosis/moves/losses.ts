@@ -22,7 +22,8 @@ const lostSlot: LossKind = {
   code: 'lost-slot',
   topic: 'logical slots',
   outlook: 'final',
-  handover: 'refuses',
+  handover: 'shuns',
+  needsConsent: true,
   hasOwnCheck: true,
 };
 const awaitedSlot: LossKind = { ...lostSlot, outlook: 'passing', waitMs: 60_000 };

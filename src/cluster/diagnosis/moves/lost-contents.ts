@@ -21,8 +21,8 @@ const unreadDatabase: LossKind = { ...everywhere('unread-database', 'databases')
 export function unloggedLosses({ databases, unread }: Contents): readonly Loss[] {
   const found = databases
     .filter(({ unloggedCount }) => unloggedCount > 0)
-    .map(({ name, unlogged, unloggedCount }) =>
-      lossOf(lostUnlogged, null, {
+    .map(({ name, unlogged, unloggedCount, hasUnloggedData }) =>
+      lossOf(hasUnloggedData === true ? { ...lostUnlogged, needsConsent: true } : lostUnlogged, null, {
         text: `unlogged tables and sequences of database "${name}" would be reset by a change of master, because standbys do not get their contents: ${formatFirstItems(unlogged, unloggedCount)}`,
         fix: 'to keep the contents: ALTER TABLE ... SET LOGGED, or ALTER SEQUENCE ... SET LOGGED',
       }),

@@ -8,8 +8,13 @@ import type { EquippedNode } from '../../polls/node-equipment.js';
 import { about, type Finding } from '../finding.js';
 import { type Loss, type LossKind, lossOf } from './loss.js';
 
-/** A failover would lose the slot too, so a handover does not refuse. */
-const lostSlot: LossKind = { code: 'lost-user-slot', topic: 'slots', outlook: 'final', handover: 'avoids' };
+const lostSlot: LossKind = {
+  code: 'lost-user-slot',
+  topic: 'slots',
+  outlook: 'final',
+  handover: 'avoids',
+  needsConsent: true,
+};
 /** The wait covers two rounds of the worker's upkeep. */
 const awaitedSlot: LossKind = { ...lostSlot, outlook: 'passing', waitMs: 25_000 };
 

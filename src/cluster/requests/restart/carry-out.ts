@@ -44,7 +44,7 @@ export async function carryOut(
       printStderr(`[${done + 1}/${steps.length}] ${describe(plan, step)}`);
       const started = performance.now();
       const afterMaster = steps.slice(0, done).some(({ action }) => action === 'restart-master');
-      master = await new StepRun(nodes, master, step, timeoutMs).run(afterMaster);
+      master = await new StepRun(plan, master, step, timeoutMs).run(afterMaster);
       done += 1;
       printStderr(`  ${step.node} is back after ${((performance.now() - started) / 1000).toFixed(1)} s`);
     }

@@ -19,8 +19,8 @@ export interface NodeFacts {
   readonly isCandidate: boolean;
   /** PL/pgSQL no longer loads, and a switchover needs it. */
   readonly lacksPlpgsql?: boolean;
-  /** The operator wants no switchover. */
-  readonly staysMaster?: boolean;
+  /** Why there must be no switchover. */
+  readonly staysBecause?: string | undefined;
   readonly now: Limits;
   /** The limits after a restart. */
   readonly next: Limits;
@@ -55,7 +55,7 @@ export function restartOrder(master: NodeFacts, standbys: readonly NodeFacts[]):
 
 function masterStep(master: NodeFacts, standbys: readonly NodeFacts[]): Step {
   const inPlace = (why: string): Step => ({ action: 'restart-master', node: master.name, why });
-  if (master.staysMaster === true) return inPlace('you asked for that');
+  if (master.staysBecause !== undefined) return inPlace(master.staysBecause);
   if (standbys.length === 0) return inPlace('no other node is running');
   if (master.lacksPlpgsql === true) return inPlace('PL/pgSQL does not load there, and a switchover needs it');
   const lowered = lowerLimit(master.next, master.now);

@@ -42,6 +42,8 @@ export interface Selection {
   readonly onlyPending: boolean;
   /** The master restarts without a switchover. */
   readonly inPlace: boolean;
+  /** The master switches over even if that loses unlogged tables or slots. */
+  readonly acceptDataLoss: boolean;
 }
 
 export interface Plan {
@@ -49,8 +51,7 @@ export interface Plan {
   readonly steps: readonly Step[];
   readonly skipped: readonly { readonly node: string; readonly why: string }[];
   readonly warnings: readonly string[];
-  /** The switchover would lose data that a restart in place keeps. */
-  readonly losesData: boolean;
+  readonly acceptDataLoss: boolean;
   /** Of each running node. */
   readonly configurations: ReadonlyMap<string, Configuration>;
   /** The nodes whose program was replaced on disk. */
@@ -91,11 +92,14 @@ export async function planRestart(session: Session, selection: Selection): Promi
   const refusal = lostLinesRefusal(lost);
   if (refusal !== null) throw refusal;
   refuseUnfitNodes(cluster, selected, configurations);
-  const steps = orderOf(cluster, selected, configurations, selection.inPlace);
+  const { inPlace, acceptDataLoss } = selection;
+  const usual = orderOf(cluster, selected, configurations, inPlace ? 'you asked for that' : undefined);
+  const { losses, risk } = await lossesIn(cluster, usual);
+  const keepsData = risk !== null && !acceptDataLoss;
+  const steps = keepsData ? orderOf(cluster, selected, configurations, risk) : usual;
   if (selected.includes(master)) await refuseLowReplicas(cluster, configurations.get(master)?.next ?? {});
   const ofStarts = await refuseUnfitSteps(cluster, steps, nodes);
   const replaced = selected.filter((name) => isReplaced(cluster, name));
-  const losses = await lossesIn(cluster, steps);
   const stopsStandby = steps.some(({ action }) => action === 'restart-standby');
   const overflow = stopsStandby ? await overflowProblem(nodes, cluster) : null;
   const warnings = [
@@ -103,10 +107,9 @@ export async function planRestart(session: Session, selection: Selection): Promi
     ...ofStarts,
     ...(overflow === null ? [] : [`the restart waits, because ${overflow}`]),
     ...warningsOf(cluster, steps),
-    ...losses.map(warningText),
+    ...(keepsData ? [] : losses.map(warningText)),
   ];
-  const losesData = losses.some(({ outlook }) => outlook !== 'curable');
-  return { master, steps, skipped, warnings, losesData, configurations, replaced, nodes };
+  return { master, steps, skipped, warnings, acceptDataLoss, configurations, replaced, nodes };
 }
 
 function wantedNodes({ registry }: ClusterPoll, node: string | null): readonly string[] {
@@ -183,7 +186,7 @@ function orderOf(
   cluster: ClusterPoll,
   selected: readonly string[],
   configurations: Plan['configurations'],
-  staysMaster: boolean,
+  staysBecause: string | undefined,
 ): readonly Step[] {
   const { registry } = cluster;
   const priority = (name: string) => priorityOf(registry, name, observationOf(cluster, name)?.priority ?? 0);
@@ -192,7 +195,7 @@ function orderOf(
     ([name, { now, next, lacksPlpgsql }]): NodeFacts => ({
       name,
       lacksPlpgsql,
-      staysMaster,
+      staysBecause,
       now,
       next,
       isSelected: selected.includes(name),
@@ -278,7 +281,21 @@ function warningsOf(cluster: ClusterPoll, steps: readonly Step[]): readonly stri
   ];
 }
 
-async function lossesIn(cluster: ClusterPoll, steps: readonly Step[]): Promise<readonly Loss[]> {
+/**
+ * What the switchover among `steps` would lose. `risk` says why a restart in place is safer. An empty unlogged table
+ * counts too, because it may have rows by the time of that step.
+ */
+async function lossesIn(
+  cluster: ClusterPoll,
+  steps: readonly Step[],
+): Promise<{ readonly losses: readonly Loss[]; readonly risk: string | null }> {
   const move = steps.find((step) => step.action === 'switchover');
-  return move === undefined ? [] : lossesOf(await pollMoveFacts(cluster), move.target);
+  if (move === undefined) return { losses: [], risk: null };
+  const facts = await pollMoveFacts(cluster);
+  const losses = lossesOf(facts, move.target);
+  const closed = facts.contents?.unread.find(({ cause }) => cause === 'denied');
+  const doubt =
+    closed &&
+    `database "${closed.name}" may have unlogged tables, and refuses the login that would show them`;
+  return { losses, risk: losses.find(({ outlook }) => outlook !== 'curable')?.sentence ?? doubt ?? null };
 }

@@ -19,6 +19,7 @@ import { WarmingLines } from '../warming-lines.js';
 import { watchLocalLog } from './local-log.js';
 import type { Step } from './order.js';
 import { overflowProblem } from './overflow.js';
+import type { Plan } from './plan.js';
 import { stepProblem } from './step-problem.js';
 
 const pollMs = 300;
@@ -29,6 +30,7 @@ const readyWithinMs = 30_000;
 
 export class StepRun {
   readonly #nodes: Nodes;
+  readonly #acceptDataLoss: boolean;
   readonly #master: string;
   readonly #step: Step;
   readonly #timeoutMs: number;
@@ -36,7 +38,8 @@ export class StepRun {
   readonly #token = newToken();
   #loggedErrors = (): string => '';
 
-  constructor(nodes: Nodes, master: string, step: Step, timeoutMs: number) {
+  constructor({ nodes, acceptDataLoss }: Plan, master: string, step: Step, timeoutMs: number) {
+    this.#acceptDataLoss = acceptDataLoss;
     this.#nodes = nodes;
     this.#master = master;
     this.#step = step;
@@ -151,7 +154,8 @@ export class StepRun {
   }
 
   async #switchOver(target: string): Promise<void> {
-    const { rows } = await this.#askMaster(...switchoverQuery(target, this.#leftMs));
+    const consent = { acceptDataLoss: this.#acceptDataLoss };
+    const { rows } = await this.#askMaster(...switchoverQuery(target, this.#leftMs, consent));
     const { id } = rows[0] as { readonly id: number };
     const warming = new WarmingLines((line) => printStderr(`  ${line}`));
     const request = await untilFinished(this.#nodes.conninfos, id, this.#leftMs, () => undefined, warming);
