@@ -56,7 +56,8 @@ x-node: &node
     retries: 3
 
 services:
-  # Writes the passwords at the first start, and keeps them afterwards.
+  # Writes the passwords at the first start, and keeps them afterwards. Beside them, the nodes record that the cluster
+  # exists. Releases before 0.10.0 did not, so their passwords count as that record.
   passwords:
     <<: *container
     network_mode: none
@@ -69,6 +70,8 @@ services:
       - |
         cd /var/lib/pgkeeper
         random() { od -An -N16 -tx1 /dev/urandom | tr -d ' \n'; }
+        if [ -s pgkeeper ] && [ ! -e keeps-record ]; then touch pgkeeper.created-n1-5432; fi
+        touch keeps-record
         [ -s pgkeeper ] || random >pgkeeper
         [ -s postgres ] || printf %s "$${POSTGRES_PASSWORD:-$$(random)}" >postgres
         sync pgkeeper postgres .
@@ -78,7 +81,7 @@ services:
     hostname: n1
     volumes:
       - n1:/var/lib/pgkeeper
-      - passwords:/run/passwords:ro
+      - passwords:/run/passwords
       - pool:/var/lib/pgkeeper-pool:ro
       - *base-volume
       - *older-base-volume
@@ -89,7 +92,7 @@ services:
     hostname: n2
     volumes:
       - n2:/var/lib/pgkeeper
-      - passwords:/run/passwords:ro
+      - passwords:/run/passwords
       - pool:/var/lib/pgkeeper-pool:ro
       - *base-volume
       - *older-base-volume
@@ -98,7 +101,7 @@ services:
     hostname: n3
     volumes:
       - n3:/var/lib/pgkeeper
-      - passwords:/run/passwords:ro
+      - passwords:/run/passwords
       - pool:/var/lib/pgkeeper-pool:ro
       - *base-volume
       - *older-base-volume

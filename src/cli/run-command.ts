@@ -22,6 +22,10 @@ export function addRun(program: Command, finish: Finish): void {
     .option('--passfile <file>', 'where every node keeps that password for libpq')
     .option('--no-create', 'never create a cluster')
     .option(
+      '--create-on-request',
+      'create an empty cluster only while a client asks for the database pgkeeper_create',
+    )
+    .option(
       '--from-backup <command>',
       'create the cluster from a backup, which this shell command restores into %d',
     )

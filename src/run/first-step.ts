@@ -13,6 +13,10 @@ export type FirstStep =
 type Facts = Pick<RunOptions, 'name' | 'peers' | 'self' | 'mayCreate'> & {
   /** Why the backup repository forbids a new cluster, or null. */
   readonly repository?: () => string | null;
+  /** Missing for a restore. `path` is that of the record that the cluster has existed. */
+  readonly record?: { readonly path: string; readonly exists: () => boolean };
+  /** Missing unless an empty cluster needs a request. */
+  readonly isRequested?: () => boolean;
 };
 
 /** A server that refuses the login has data too. */
@@ -58,8 +62,20 @@ export function firstStep(facts: Facts, answers: readonly PeerAnswer[], hasSeenD
     };
   const obstacle = facts.repository?.() ?? null;
   if (obstacle !== null) return { kind: 'wait', why: obstacle };
+  const { record } = facts;
+  const holder = record?.exists() ? facts.name : empty.find(({ hasRecord }) => hasRecord)?.name;
+  if (record !== undefined && holder !== undefined)
+    return {
+      kind: 'wait',
+      why: `no peer shows data, but ${holder} has recorded that this cluster existed. ${restoreHint} (with Compose, PGKEEPER_FROM_BACKUP). To start with an empty cluster instead, remove ${record.path} on every node`,
+    };
   if (first !== facts.self)
     return { kind: 'wait', why: `no peer shows data, and only ${peerText(first)} may create the cluster` };
+  if (facts.isRequested?.() === false)
+    return {
+      kind: 'wait',
+      why: `no peer shows data, and nobody asks for an empty cluster, as an installation does. ${restoreHint} (in the Helm chart, restore.stanza). To start with an empty cluster instead, connect to the database pgkeeper_create on this node (in the Helm chart, give startEmpty a new value)`,
+    };
   const silent = answers.filter(({ kind }) => kind === 'silent').map(({ peer }) => peer);
   return silent.length === 0
     ? { kind: 'create' }
@@ -68,6 +84,8 @@ export function firstStep(facts: Facts, answers: readonly PeerAnswer[], hasSeenD
         why: `${peersText(silent)} may have data; a cluster is created only when every peer answers that it has none`,
       };
 }
+
+const restoreHint = 'Start a node that has the data, or restore a backup with --from-backup';
 
 const wrongPasswordHint =
   'Give every node the same --password-file, with the password that the role pgkeeper has now, and check that --peers names only nodes of this cluster.';

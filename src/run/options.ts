@@ -39,6 +39,7 @@ type TextFlags = { readonly [Flag in (typeof textFlags)[number]]?: string };
 export interface RunFlags extends TextFlags {
   /** False with --no-create. */
   readonly create: boolean;
+  readonly createOnRequest?: boolean;
   readonly acceptDataLoss?: boolean;
   readonly set?: readonly string[];
   readonly network?: readonly string[];
@@ -54,6 +55,7 @@ export interface RunOptions extends Omit<TextFlags, 'peers' | 'pools' | 'host' |
   readonly password: string;
   readonly superuserPassword: string | undefined;
   readonly mayCreate: boolean;
+  readonly createOnRequest: boolean;
   readonly acceptDataLoss: boolean;
   readonly networks: readonly string[];
   readonly settings: SettingValues;
@@ -71,7 +73,9 @@ const variableOf = (flag: string): string => `PGKEEPER_${flag.replace(/[A-Z]/g, 
  * meant for psql would override the workers' conninfos.
  */
 export function dropVariables(env: NodeJS.ProcessEnv): void {
-  const read = [...textFlags, 'noCreate', 'acceptDataLoss', 'set', 'network'].map(variableOf);
+  const read = [...textFlags, 'noCreate', 'createOnRequest', 'acceptDataLoss', 'set', 'network'].map(
+    variableOf,
+  );
   const ofClients =
     /^(POSTGRES_PASSWORD|PG(HOST|HOSTADDR|PORT|USER|DATABASE|PASSWORD|SERVICE|OPTIONS|TARGETSESSIONATTRS))$/;
   for (const name of Object.keys(env)) if (read.includes(name) || ofClients.test(name)) delete env[name];
@@ -128,6 +132,8 @@ export async function resolveRunOptions(flags: RunFlags, env: NodeJS.ProcessEnv)
   const name = givenName ?? nameInVolume(dataDirectory) ?? labelOf(self, peers) ?? hostName;
   const noCreate = parseBoolean(env['PGKEEPER_NO_CREATE'] || 'off');
   if (noCreate === null) throw wrongUsage('PGKEEPER_NO_CREATE must be on or off');
+  const createOnRequest = flags.createOnRequest ?? parseBoolean(env['PGKEEPER_CREATE_ON_REQUEST'] || 'off');
+  if (createOnRequest === null) throw wrongUsage('PGKEEPER_CREATE_ON_REQUEST must be on or off');
   const acceptDataLoss = flags.acceptDataLoss ?? parseBoolean(env['PGKEEPER_ACCEPT_DATA_LOSS'] || 'off');
   if (acceptDataLoss === null) throw wrongUsage('PGKEEPER_ACCEPT_DATA_LOSS must be on or off');
   if (acceptDataLoss && texts.fromBackup === undefined)
@@ -155,6 +161,7 @@ export async function resolveRunOptions(flags: RunFlags, env: NodeJS.ProcessEnv)
   return {
     ...{ ...texts, dataDirectory, name, peers, self, passwordFile, settings, httpListen, http },
     pools,
+    createOnRequest,
     acceptDataLoss,
     malformedSet,
     password: passwordInFile(passwordFile),

@@ -14,6 +14,7 @@ import { type UnappliedComments, unappliedSql } from '../postgres/reports/run-re
 import { workerRole } from '../setup/host/password.js';
 import { portInUse } from '../setup/host/used-port.js';
 import { oneLine } from '../text/one-line.js';
+import { isRecorded } from './creation-record.js';
 import type { RunOptions } from './options.js';
 import { type Peer, peersText } from './peer-list.js';
 
@@ -28,7 +29,7 @@ export interface Running {
 
 export type PeerAnswer = { readonly peer: Peer } & (
   | Running
-  | { readonly kind: 'empty'; readonly name: string; readonly peers: string }
+  | { readonly kind: 'empty'; readonly name: string; readonly peers: string; readonly hasRecord?: true }
   /** `rejects`: a server refuses the login. `busy`: it has another reason not to answer. */
   | { readonly kind: 'silent' | 'rejects' | 'busy'; readonly detail: string }
 );
@@ -44,6 +45,11 @@ const runningSql = `select 'runs' as kind, system_identifier::text as identifier
 const emptyText = (name: string, peers: string): string =>
   `pgkeeper has no data for ${name} yet; its peers are ${peers}`;
 const emptyPattern = /pgkeeper has no data for (.*?) yet; its peers are (\S+)/;
+/** Follows that text. Earlier releases ignore it. */
+const recordText = ' and it has recorded a cluster';
+
+/** In a startup packet, this asks for an empty cluster. */
+const creationRequest = '\0database\0pgkeeper_create\0';
 
 function askPeer(peer: Peer, { password, peerCaFile }: RunOptions): Promise<PeerAnswer> {
   const keywords = {
@@ -62,7 +68,14 @@ function askPeer(peer: Peer, { password, peerCaFile }: RunOptions): Promise<Peer
   })).catch((error: unknown): PeerAnswer => {
     const { kind, message } = classifyFailure(error);
     const [, name, peers] = emptyPattern.exec(message) ?? [];
-    if (name !== undefined && peers !== undefined) return { peer, kind: 'empty', name, peers };
+    if (name !== undefined && peers !== undefined)
+      return {
+        peer,
+        kind: 'empty',
+        name,
+        peers,
+        ...(message.includes(recordText) ? { hasRecord: true } : {}),
+      };
     return {
       peer,
       kind: kind === 'auth' ? 'rejects' : isSilence(kind) ? 'silent' : 'busy',
@@ -83,13 +96,18 @@ export function runningIn(answers: readonly PeerAnswer[]): readonly (PeerAnswer 
 }
 
 /** Tells the peers that this node has no data. Returns the function that ends that. */
-export async function answerEmpty({ name, peers, self }: RunOptions): Promise<() => Promise<void>> {
+export async function answerEmpty(options: RunOptions, onRequest: () => void): Promise<() => Promise<void>> {
+  const { name, peers, self } = options;
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket)).on('error', () => socket.destroy());
     socket.setTimeout(connectTimeoutMs, () => socket.destroy());
-    socket.once('data', (packet: Buffer) => refuseClient(socket, packet, emptyText(name, peersText(peers))));
+    const text = emptyText(name, peersText(peers)) + (isRecorded(options) ? recordText : '');
+    socket.once('data', (packet: Buffer) => refuseClient(socket, packet, text));
+    socket.on('data', (packet: Buffer) => {
+      if (packet.includes(creationRequest)) onRequest();
+    });
   });
   server.listen({ port: self.port, ...(isLoopback(self.host) ? { host: self.host } : {}) });
   await once(server, 'listening').catch(() => Promise.reject(portInUse(self.host, self.port)));

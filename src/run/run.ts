@@ -22,6 +22,7 @@ import { bootServer, correctMode, prepareNode, stopServer } from './boot.js';
 import { certificateTask } from './certificate.js';
 import { fileTasks } from './changed-files.js';
 import type { Run } from './context.js';
+import { recordCreation } from './creation-record.js';
 import { filesForStart, type StartFiles } from './given-files.js';
 import { restoreLostLines } from './lost-lines.js';
 import { dropVariables, type RunFlags, type RunOptions, resolveRunOptions } from './options.js';
@@ -121,6 +122,7 @@ async function bringUp(run: Run, removedBy: Peer | null): Promise<StartedNode> {
     correctMode(dataDirectory);
     await create(run);
   }
+  recordCreation(run);
   const restored = restoreLostLines(dataDirectory);
   if (restored !== null) run.logger.warn(restored);
   const password = new NodePassword(options, run.logger);

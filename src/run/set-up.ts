@@ -20,6 +20,7 @@ import { runtimePath } from '../terminal/runtime-path.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
 import { watchRepository } from './backup-repository.js';
 import type { Run } from './context.js';
+import { isRecorded, recordPathOf } from './creation-record.js';
 import { runFirstStart } from './first-start.js';
 import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, readSettings, refuseBadFiles } from './given-files.js';
@@ -32,6 +33,8 @@ import { contentsOf, forgetCreating, markCreating } from './volume.js';
 
 const pollMs = 500;
 const joinRetryMs = 2000;
+/** How long a request for an empty cluster counts. */
+const requestMs = 10_000;
 /** A master that is being created refuses the login for a moment, and peers get new options one after another. */
 const mistakeMs = 15_000;
 
@@ -43,7 +46,13 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
   if (!hasSeenData) refuseOfficialVariables(ownerFor(options.dataDirectory).name);
   if (options.malformedSet !== null) throw options.malformedSet;
   const repository = watchRepository(() => readSettings(options).given, options.dataDirectory);
-  const facts = options.fromBackup === undefined ? { ...options, repository } : options;
+  const record = { path: recordPathOf(options), exists: () => isRecorded(options) };
+  let requestedAt = Number.NEGATIVE_INFINITY;
+  const onRequest = (): void => {
+    requestedAt = performance.now();
+  };
+  const isRequested = (): boolean => !options.createOnRequest || performance.now() < requestedAt + requestMs;
+  const facts = options.fromBackup === undefined ? { ...options, repository, record, isRequested } : options;
   let endAnswer: (() => Promise<void>) | null = null;
   let last = { why: '', since: 0 };
   try {
@@ -55,7 +64,7 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
       hasSeen ||= showsData(answers);
       const step = firstStep(facts, answers, hasSeen);
       // Once a cluster exists, this node must not help to create another. A closed port also lets the others fail over.
-      if (!hasSeen && step.kind !== 'create') endAnswer ??= await answerEmpty(options);
+      if (!hasSeen && step.kind !== 'create') endAnswer ??= await answerEmpty(options, onRequest);
       else {
         if (endAnswer !== null) await endAnswer();
         endAnswer = null;

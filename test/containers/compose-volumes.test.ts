@@ -155,6 +155,7 @@ test('a new stanza lets the nodes begin with an empty cluster', () =>
       'compose.override.yaml',
       override.replace('environment:', '$&\n    PGBACKREST_STANZA: second'),
     );
+    await succeeds(manualBlock('containers.md', 'pgkeeper.created'));
     await project.compose('up', '--wait');
     assert.equal(await operator.sql("select to_regclass('orders') is null"), 't');
   }));

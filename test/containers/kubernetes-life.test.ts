@@ -211,7 +211,7 @@ step(
       await assert.rejects(db.sql('select', `host=${await db.address(node)}`), /has no data/);
     }
     const since = Date.now();
-    await db.reuseValues('backup.stanza=second');
+    await db.reuseValues('backup.stanza=second', 'startEmpty=second');
     await db.untilWhole();
     assert.equal(await db.sql("select count(*) from pg_tables where schemaname = 'public'"), '0');
     await untilBackedUp(since);
@@ -222,7 +222,13 @@ step('an image of 0.4.0 under another tag still takes backups and reloads its ce
   await kubernetes.ctr('images', 'tag', 'localhost/pgkeeper:0.4.0', 'localhost/pgkeeper:18');
   await db.deleteAllVolumes();
   for (const node of nodes) await untilLogged(node, /waiting/);
-  await db.reuseValues('image.tag=18', 'backup.stanza=third', 'hba=', 'tls.verifyNodes=false');
+  await db.reuseValues(
+    'image.tag=18',
+    'backup.stanza=third',
+    'startEmpty=third',
+    'hba=',
+    'tls.verifyNodes=false',
+  );
   await untilLogged(db.node(0), /The full backup is complete/);
   await untilLogged(db.node(0), /The server was told to load its certificate/);
   assert.equal(await db.sql('select pgkeeper.version()'), '0.4.0');

@@ -51,6 +51,7 @@ export async function assertStays(server: TestServer, disturb: () => Promise<unk
     await session.query('select');
     await untilPermit(server, 'ready');
     assert.deepEqual((await session.query(sql)).rows, rows);
+    await session.query('truncate unlogged_rows');
   } finally {
     await session.end().catch(() => undefined);
   }

@@ -1,7 +1,7 @@
 /** Three nodes of `pgkeeper run`, and a client that writes to their master. */
 
 import assert from 'node:assert/strict';
-import { rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { readControlFile } from '../../src/process/control-file.js';
@@ -67,6 +67,12 @@ export class RunCluster {
   file(name: string, text: string): string {
     writeFileSync(join(this.folder, name), text, { mode: 0o644 });
     return join(this.folder, name);
+  }
+
+  /** What an operator does to start with an empty cluster after the loss of all volumes. */
+  forgetCreation(): void {
+    for (const name of readdirSync(this.folder))
+      if (name.startsWith('password.created-')) rmSync(join(this.folder, name));
   }
 
   /** Runs a command on the node's host, as the workers' role. */

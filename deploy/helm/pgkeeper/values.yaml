@@ -17,8 +17,11 @@ fullnameOverride: ''
 # release, so --reuse-values cannot carry it over. A refused upgrade prints the number. true is for every revision.
 force: false
 
-# With false, empty volumes never become a new cluster, not even by `restore`. Set that after the installation.
+# With false, empty volumes never become a new cluster, not even by an installation, `startEmpty` or `restore`.
 createCluster: true
+
+# Nodes that have lost all volumes wait. To start with an empty cluster, upgrade with a new value here, such as the date.
+startEmpty: ''
 
 auth:
   # A Secret with the keys postgres-password and pgkeeper-password, and for `pooler` also pool-password.

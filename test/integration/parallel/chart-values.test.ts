@@ -92,6 +92,19 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     );
   });
 
+  test('only an installation or a new startEmpty asks for an empty cluster', () => {
+    const jobsOf = (values: string, ...flags: readonly string[]): readonly string[] =>
+      new RenderedChart(values, flags).manifests
+        .map(({ metadata }) => metadata.name)
+        .filter((name) => name.startsWith('db-pgkeeper-create-'));
+    assert.equal(jobsOf('').length, 1);
+    assert.deepEqual(jobsOf('', '--is-upgrade'), []);
+    assert.deepEqual(jobsOf('createCluster: false'), []);
+    assert.deepEqual(jobsOf(`${backup}restore: {stanza: production}`), []);
+    const again = ['2027-01-09', '2'].flatMap((value) => jobsOf(`startEmpty: ${value}`, '--is-upgrade'));
+    assert.equal(new Set([...jobsOf(''), ...again]).size, 3);
+  });
+
   test('values need no quotes', () => {
     const rendered = new RenderedChart(`
       image: {tag: 18}
@@ -195,7 +208,14 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
           spec['serviceAccountName'],
         ].join(' '),
       ),
-      ['proxy a true shop', 'node a true shop', 'pool a true shop', 'hook a false shop', 'hook a false shop'],
+      [
+        'proxy a true shop',
+        'node a true shop',
+        'pool a true shop',
+        'hook a false shop',
+        'hook a false shop',
+        'hook a false shop',
+      ],
     );
     for (const { name, resources } of rendered.containers)
       assert.deepEqual(resources.limits, { memory: '1Gi' }, name);

@@ -13,6 +13,7 @@ import { pgkeeper } from '../../support/command-line.js';
 import { repeatWhileRefused } from '../../support/expected-refusal.js';
 import { FailoverCluster, installation, stepsOn } from '../../support/failover-cluster.js';
 import { Receiver, subscriberOf } from '../../support/logical-consumers.js';
+import { requestSwitchover, untilFinished } from '../../support/requests.js';
 import { assertNoneLost } from '../../support/safety.js';
 
 const { major } = installation;
@@ -105,10 +106,10 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     );
   }
 
-  async function switchTo(target: TestNode): Promise<string> {
+  async function switchTo(target: TestNode, ...flags: readonly string[]): Promise<string> {
     const master = await three.master();
     await three.untilAllVote(master.name);
-    const { code, err } = await run(master, 'switchover', target.name);
+    const { code, err } = await run(master, 'switchover', target.name, ...flags);
     assert.equal(code, 0, err);
     return err;
   }
@@ -136,9 +137,13 @@ describe(`logical slots on PostgreSQL ${major}`, { concurrency: false }, () => {
     const rehearsed = await run(master, 'switchover', '--dry-run');
     assert.match(rehearsed.out, named);
     const planned = await run(master, 'restart', '--dry-run');
-    assert.match(planned.err, named);
-    assert.match(planned.err, /With --in-place/);
-    const said = await switchTo(target);
+    assert.match(planned.out, /in place.*the logical slot "plain"/);
+    const refused = await run(master, 'switchover', target.name);
+    assert.equal(refused.code, 4, refused.err);
+    const request = await untilFinished(master, await requestSwitchover(master, target.name));
+    assert.equal(request.state, 'refused');
+    assert.match(request.reason, named);
+    const said = await switchTo(target, '--accept-data-loss');
     assert.match(said, named);
     assert.doesNotMatch(said, /"(recv|sub)"/);
     const events = `select details ->> 'slot' as slot from pgkeeper.events where code = 'logical-slot-lost'`;

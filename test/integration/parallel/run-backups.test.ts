@@ -53,6 +53,7 @@ describe('pgkeeper run beside backups', { concurrency: false }, () => {
         await node.shows(/the stanza main of the backup repository has a cluster/);
       assert.equal(await n1.stop(), 0);
       assert.ok(!existsSync(n1.server.data));
+      cluster.forgetCreation();
       void n1.start({ ...variables, PGBACKREST_STANZA: 'second' });
       await until('n1 is master', async () => (await n1.answers('/primary')) === 200, 120_000, 200);
     },

@@ -265,6 +265,7 @@ describe('routine changes under pgkeeper run', { concurrency: false }, () => {
     configure('repo1-cipher-type=aes-256-cbc\nrepo1-cipher-pass=wrong\n');
     await n1.shows(/the backup repository cannot be read.*--from-backup.*new stanza/);
     assert.ok(!existsSync(n1.server.data));
+    cluster.forgetCreation();
     archiveInto('second');
     await n1.shows(/creating the cluster/);
   });

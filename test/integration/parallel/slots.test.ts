@@ -11,7 +11,7 @@ import { after, before, describe } from 'node:test';
 import { slotNameOf } from '../../../src/core/formats/slot-names.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { pgkeeper, startOnTerminal } from '../../support/command-line.js';
+import { pgkeeper } from '../../support/command-line.js';
 import {
   FailoverCluster,
   installation,
@@ -432,13 +432,10 @@ describe('replication slots of three servers', { concurrency: false }, () => {
     }
     assert.match(await warningsOf('switchover', '--dry-run'), unlogged);
     const planned = await run(master, 'restart', '--dry-run');
-    assert.match(planned.err, unlogged);
-    assert.match(planned.err, /With --in-place/);
+    assert.match(planned.out, /in place.*public\."Cart"/);
 
-    const restart = startOnTerminal(['restart', master.name, '-d', master.server.conninfo()]);
-    await until('the command asks', () => restart.out().includes('[y/N]'), timeoutMs);
-    restart.child.stdin?.write('y\n');
-    assert.equal(await restart.ended, 0, restart.out());
+    const restart = await run(master, 'restart', master.name);
+    assert.equal(restart.code, 0, restart.err);
     assert.equal(await three.master(), master);
     const again = await master.server.connect('postgres', 'my shop');
     assert.equal((await again.query('select from "Cart"')).rows.length, 1);

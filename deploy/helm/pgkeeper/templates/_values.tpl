@@ -39,6 +39,8 @@ A section is missing if its key was left empty, or if --reuse-values took the de
 {{- range concat $maps $labels $annotations $secrets | compact }}{{ include "pgkeeper.makeText" (prepend (keys .) .) }}{{ end }}
 {{- range concat $values.env $values.tolerations }}{{ include "pgkeeper.makeText" (list . "value") }}{{ end }}
 {{- include "pgkeeper.makeText" (list $values.backup "stanza" "existingClaim" "existingSecret") }}
+{{- include "pgkeeper.makeText" (list $values "startEmpty") }}
+{{- $_ := set $values "startEmpty" ($values.startEmpty | default "") }}
 {{- include "pgkeeper.makeText" (list $values.tls "existingSecret") }}
 {{- include "pgkeeper.makeText" (list $values.serviceAccount "name") }}
 {{- end -}}

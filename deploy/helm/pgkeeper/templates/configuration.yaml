@@ -15,6 +15,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "pgkeeper.metadata" (list . "" "node") | nindent 2 }}
+  annotations:
+    pgkeeper/start-empty: {{ quote .Values.startEmpty }}
 data:
   postgresql.conf: |
     {{- range $setting, $value := $settings }}

@@ -93,6 +93,7 @@ spec:
             - {name: PGKEEPER_HBA_FILE, value: /etc/pgkeeper/configuration/pg_hba{{ if .Values.tls.required }}-tls-required{{ end }}.conf}
             - {name: PGKEEPER_STOP_TIMEOUT, value: {{ sub .Values.terminationGracePeriodSeconds 5 }}s}
             {{- if not (include "pgkeeper.isImage040" .) }}
+            - {name: PGKEEPER_CREATE_ON_REQUEST, value: 'on'}
             - {name: PGKEEPER_SLOT_SHARE, value: '25'}
             {{- if .Values.backup.enabled }}
             - {name: PGKEEPER_BACKUP_STATUS_FILE, value: {{ $statusFile }}}
