@@ -3,7 +3,7 @@
  * and no decision depends on it. A view holds no conninfo.
  */
 
-import { isCutOff } from './detection/cut-off.js';
+import { isCutOff, isSeenCutOff } from './detection/cut-off.js';
 import { lapseOfMaster } from './detection/master-lease.js';
 import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
@@ -35,6 +35,8 @@ export interface NodeView {
   readonly hasSteppedDown?: boolean;
   /** The local server is a standby that is fit for reads. It need not be streaming, but it is not cut off from a master. */
   readonly isReplica: boolean;
+  /** The local standby would be fit for reads, but is cut off from a master. Its readers should be disconnected. */
+  readonly isCutOff?: boolean;
   /** The server is registered as a replica, and not as a node. */
   readonly isNonVoting?: boolean;
   /** How commits wait for this standby; null = they do not. */
@@ -96,6 +98,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
     hasPermit,
     hasSteppedDown: !isPrimary && !hasPermit && !isUnpolled(k),
     isReplica,
+    isCutOff: local !== null && servesReads(k, local) && isSeenCutOff(k),
     isNonVoting: isRegisteredReplica(k),
     sync: isReplica ? syncMethod(k) : null,
     lagBytes: local?.inRecovery === true ? lagBytes(k, local) : null,

@@ -60,6 +60,10 @@ export function roleChecks(node: NodeSource): Routes {
     ...checks.flatMap(([paths, check]) => paths.split(' ').map((path) => [path, route(check)] as const)),
     ['/readiness', route(orPrimary(replica), { lag: String(readyLagBytes), replication_state: 'streaming' })],
     ['/liveness', { isOpen: true, answer: liveness }],
+    [
+      '/cut-off',
+      { isOpen: true, answer: () => (node.view().isCutOff ? textAnswer(200, 'yes') : textAnswer(503, 'no')) },
+    ],
     ['/stepped-down', steppedDownRoute(node)],
   ]);
 }

@@ -224,6 +224,14 @@ backend replica
     http-check expect status 200
 ${eachReader((label, node) => `server ${label} ${asking(node)} inter ${checkMs}ms`)}
 
+# Up while a standby has lost its master. The sessions on it then end, because they would read old rows.
+backend cut-off
+    no log
+    option httpchk HEAD /cut-off
+    http-check expect status 200
+${eachReader((label, node) => `server ${label} ${asking(node)} inter 1s`)}
+    server wait 127.0.0.1:1 backup
+
 # Asks the server itself whether it offers GSS encryption, which needs no login. Two failures span T.
 backend alive
     timeout check 0
@@ -235,7 +243,7 @@ ${eachReader((label, { server }) => `server ${label} ${address(server)} check in
 
 # Judges the node that a check names: 200 for the master, 503 if another node is master, and 404 while none is.
 # So sessions outlast a restart of the master's worker, and end as soon as a silent master has a successor.
-# For /reader: 200 for a standby in service, 404 while its server still answers, and otherwise 503.
+# For /reader: 200 for a standby in service, 404 while its server still answers and is not cut off, and otherwise 503.
 frontend judge
     mode http
     no log
@@ -261,7 +269,7 @@ ${each((label) => `server ${label}-as-master ${judge} track primary/${label} on-
 backend judging
     mode http
 ${eachReader((label) => `http-request return status 200 if { srv_is_up(replica/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
-${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
+${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${label}) } !{ srv_is_up(cut-off/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
     # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
     http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
     http-request return status 503 if { path /reader }

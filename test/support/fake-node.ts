@@ -19,6 +19,7 @@ export type FakeWorker =
   | 'master'
   | 'spared'
   | 'standby'
+  | 'cut off'
   | 'stalled'
   | 'dead'
   | 'old master'
@@ -44,8 +45,9 @@ export class FakeNode {
     ...view,
     isPrimary: this.#worker.endsWith('master'),
     isReplica: this.#worker === 'standby',
-    hasPermit: this.#worker !== 'standby',
-    hasSteppedDown: this.#worker === 'standby',
+    isCutOff: this.#worker === 'cut off',
+    hasPermit: this.#worker !== 'standby' && this.#worker !== 'cut off',
+    hasSteppedDown: this.#worker === 'standby' || this.#worker === 'cut off',
     lagBytes: this.lagBytes,
   });
   readonly #heldChecks = new HeldChecks(this.#view, () => 15_000);

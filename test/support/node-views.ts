@@ -37,6 +37,7 @@ export function keeperOf(
     });
   }
   k.linksMatch = k.registry;
+  k.freshness.walAt = stepAt;
   if (name !== 'n1') step(k, { kind: 'wake' }, stepAt);
   return k;
 }

@@ -16,6 +16,15 @@ export function isCutOff(k: Keeper, now: number): boolean {
   return k.freshness.walAt <= since && mayHaveMaster(k, since);
 }
 
+/** This worker's own polls have shown it. A worker that has just started or woken only lacks the proof of the opposite. */
+export function isSeenCutOff(k: Keeper): boolean {
+  const { observedAt } = k.own;
+  return (
+    observedAt >= Math.max(k.startedAt, k.awakeSince) + 2 * failoverTimeMs(k.settings) &&
+    isCutOff(k, observedAt)
+  );
+}
+
 const isStreaming = ({ walReceiver }: Observation): boolean => walReceiver?.status === 'streaming';
 
 export function ingestFreshness(k: Keeper, arrived: Arrived): void {

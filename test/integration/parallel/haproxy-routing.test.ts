@@ -68,6 +68,24 @@ for (const program of programs)
       assert.deepEqual(reached, new Set(['a']));
     });
 
+    test('the sessions on a standby end when it is cut off, but not when its worker dies', async (context) => {
+      const [a, b, c] = await threeNodes();
+      await c.become('dead');
+      const proxy = await ProxyOfFakes.start(context, program, [a, b, c]);
+      await until('only b serves reads', () => proxy.log.includes('read/c is stopping'));
+      const session = connect(proxy.plan.readPort, '127.0.0.1')
+        .on('error', () => undefined)
+        .resume();
+      await delay(1000);
+      await b.become('dead');
+      await until('b gets no new sessions', () => proxy.log.includes('read/b is stopping'));
+      await delay(2000);
+      assert.equal(session.closed, false);
+      await b.become('cut off');
+      await until('the session ends', () => session.closed);
+      assert.equal(await proxy.read(), 'a');
+    });
+
     test('when both standbys die, new read connections reach the master', async (context) => {
       const [a, b, c] = await threeNodes();
       const proxy = await ProxyOfFakes.start(context, program, [a, b, c]);

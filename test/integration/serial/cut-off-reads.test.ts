@@ -53,7 +53,8 @@ describe('reads on a standby without a master', { concurrency: false, skip: why 
     hosts.isolate('n3');
     await untilStatus('n3', 503);
     assert.equal(await statusOf('n3', '/read-only'), 503);
-    assert.equal(await statusOf('n2'), 200);
+    await until('the proxies are told', async () => (await statusOf('n3', '/cut-off')) === 200);
+    assert.deepEqual([await statusOf('n2'), await statusOf('n2', '/cut-off')], [200, 503]);
     hosts.heal();
     await untilStatus('n3', 200);
     await three.cluster.untilSettled('n1');

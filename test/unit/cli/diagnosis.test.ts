@@ -146,7 +146,7 @@ test('explain, a switchover and a handover know of the same loss', () => {
   assert.deepEqual([others, switchoverLosses(facts, 'n3')], [[], []]);
   assert.deepEqual(findingsFor('explain', diagnose({ cluster: facts.cluster, moveFacts: facts })), [loss]);
   assert.deepEqual(handoverTarget(facts, 'n1'), { target: 'n3' });
-  assert.deepEqual(handoverTarget(factsWithSlot(), 'n1'), { target: null, why: loss?.sentence });
+  assert.deepEqual(handoverTarget(factsWithSlot(), 'n1'), { target: 'n2' });
 });
 
 test('the advice on priority 0 claims nothing about silent nodes, and starts no server that runs', () => {

@@ -1,6 +1,7 @@
 /** What a node offers to clients, from the core's state. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ingestFreshness } from '../../../src/core/detection/cut-off.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { newTurn } from '../../../src/core/links/turn.js';
 import type { Master } from '../../../src/core/model/master-state.js';
@@ -86,6 +87,44 @@ test('a standby is a replica without a master too, but not while fenced or in ma
   assert.equal(isReplica(keeperOf('n2', { n2: { observation: { fenced: true } } })), false);
   assert.equal(isReplica(keeperOf('n2', {}, { nodes })), false);
   assert.equal(isReplica(keeperOf('n1')), false);
+});
+
+/** Whether n2 is offered, long after its last WAL, when it has just polled the servers that answer. */
+function isOffered(k: Keeper): boolean {
+  k.freshness.walAt = 0;
+  for (const { voter, observation } of [...k.links.values(), ...k.links.values()]) {
+    if (observation === null) continue;
+    const answer = { kind: 'observed', observation } as const;
+    ingestFreshness(k, { voter, answer, command: { kind: 'observe' }, sentAt: stepAt });
+  }
+  return nodeView(k, stepAt).isReplica;
+}
+
+test('a standby without new WAL is offered only if it has all WAL, or no other node can be master', () => {
+  const alone = { observation: { walReceiver: null, workers: [] } };
+  const lost = { failure: gone };
+  const ahead = { observation: { received: parseLsn('FF/0') } };
+  const workers = [{ name: 'n1', silentMs: 0, fenced: false }];
+  const votesForMaster = { observation: { walReceiver: null, workers } };
+  assert.equal(isOffered(keeperOf('n2', { n2: alone })), true);
+  assert.equal(isOffered(keeperOf('n2', { n1: ahead, n2: alone })), false);
+  assert.equal(isOffered(keeperOf('n2', { n1: lost, n2: alone, n3: alone })), true);
+  assert.equal(isOffered(keeperOf('n2', { n1: lost, n2: alone, n3: votesForMaster })), false);
+  assert.equal(isOffered(keeperOf('n2', { n1: lost, n2: alone, n3: lost })), false);
+  const pair = { nodes: registry.nodes.slice(0, 2), voters: registry.voters.slice(0, 2) };
+  const ofTwo = keeperOf('n2', { n1: lost, n2: alone }, pair);
+  assert.equal(isOffered(ofTwo), false);
+  ofTwo.settings = { ...ofTwo.settings, quorum: 'strict' };
+  assert.equal(isOffered(ofTwo), true);
+});
+
+test('a worker that has just woken does not have the readers disconnected', () => {
+  const k = keeperOf('n2', { n1: { failure: gone }, n3: { failure: gone } });
+  k.freshness.walAt = 0;
+  k.awakeSince = 0;
+  assert.equal(nodeView(k, stepAt).isCutOff, true);
+  k.awakeSince = stepAt - 1;
+  assert.equal(nodeView(k, stepAt).isCutOff, false);
 });
 
 test('a standby is synchronous only if commits wait for it', () => {

@@ -103,6 +103,15 @@ backend replica
     server {{ . }} {{ get $addresses . }}:8008 check inter 100ms
     {{- end }}
 
+backend cut-off
+    no log
+    option httpchk HEAD /cut-off
+    http-check expect status 200
+    {{- range $nodes }}
+    server {{ . }} {{ get $addresses . }}:8008 check inter 1s
+    {{- end }}
+    server wait 127.0.0.1:1 backup
+
 backend alive
     timeout check 0
     option tcp-check
@@ -152,7 +161,7 @@ backend judging
     http-request return status 200 if { srv_is_up(replica/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/{{ . }};" }
     {{- end }}
     {{- range $nodes }}
-    http-request return status 404 if { srv_is_up(alive/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/{{ . }};" }
+    http-request return status 404 if { srv_is_up(alive/{{ . }}) } !{ srv_is_up(cut-off/{{ . }}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/{{ . }};" }
     {{- end }}
     # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
     http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
