@@ -76,7 +76,8 @@ function noteAbsence(k: Keeper, link: Link, observation: Observation, at: number
   }
   notMasterAt.set(link.voter, at);
   const since = at - failoverTimeMs(k.settings);
-  let isUsed = isStreaming(observation);
+  // A stream whose source is lost shows as streaming until wal_receiver_timeout.
+  let isUsed = isStreaming(observation) && at - (observation.walReceiver?.lastMessageAgeMs ?? 0) > since;
   for (const { name, kind } of allServers(k.registry).values()) {
     if (kind !== 'node' || name === k.settings.name) continue;
     const worker = observation.workers.find(
