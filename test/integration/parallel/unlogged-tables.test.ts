@@ -116,18 +116,15 @@ describe('unlogged tables', {
   step('if the master is lost during its restart, its successor resumes the pool', async () => {
     const n1 = three.node('n1');
     await three.untilAllVote('n1');
-    // The open transaction makes the pause last.
-    const open = await bouncer.connect();
-    open.on('error', () => undefined);
-    await open.query('begin; select 1');
+    const wall = Date.now();
     const restart = run(n1, 'restart', 'n1', '--in-place');
-    await until('the pool is paused', () => bouncer.isPaused(), 60_000);
+    await n1.worker.untilDecision('server-lost', wall);
     await n1.worker.kill();
     n1.server.kill();
+    assert.equal(await bouncer.isPaused(), true);
     await untilPoolWrites();
     assert.equal(await bouncer.isPaused(), false);
     assert.equal((await restart).code, 1);
-    await open.end();
     n1.worker.start();
   });
 });
