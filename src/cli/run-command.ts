@@ -29,7 +29,7 @@ export function addRun(program: Command, finish: Finish): void {
       '--from-backup <command>',
       'create the cluster from a backup, which this shell command restores into %d',
     )
-    .option('--target-time <time>', 'recover that backup up to this time')
+    .option('--target-time <time>', 'recover that backup up to this time, which needs a time zone')
     .option('--accept-data-loss', 'keep the restored data even if the archive is damaged and WAL is missing')
     .option('--network <cidr>', 'network of nodes and clients; may be repeated (default: all)', collectOption)
     .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collectOption)

@@ -4,7 +4,7 @@ import { type Command, Option } from 'commander';
 const targets = [
   [
     '--target-time <time>',
-    'restore the commits up to this time; in UTC unless you give a time zone (default: everything in the archive)',
+    'restore the commits up to this time, which needs a time zone (default: everything in the archive)',
   ],
   ['--before-xid <id>', 'restore up to just before this transaction committed'],
   ['--target-name <name>', 'restore up to this restore point, made with pg_create_restore_point()'],

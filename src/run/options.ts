@@ -140,6 +140,7 @@ export async function resolveRunOptions(flags: RunFlags, env: NodeJS.ProcessEnv)
     throw wrongUsage('--accept-data-loss needs --from-backup');
   if (texts.targetTime !== undefined && texts.fromBackup === undefined)
     throw wrongUsage('--target-time needs --from-backup');
+  // Only a restore demands the zone, so that a node with data still starts with the value that once restored it.
   if (texts.targetTime !== undefined) parseTargetTime(texts.targetTime, Date.now());
   const httpListen =
     texts.httpListen ?? (isLoopback(self.host) && !self.host.includes(':') ? `${self.host}:8008` : '*:8008');

@@ -113,7 +113,7 @@ const examples: Readonly<Record<string, readonly Example[]>> = {
   rebuild: [['Replace the data of n3 by a fresh copy', 'rebuild n3']],
   rejoin: [['Bring a stopped former master back as a standby', 'rejoin -D /etc/postgresql/17/main']],
   'restore open': [
-    ['Open a read-only copy of the data as of noon UTC', "restore open --target-time '2026-03-01 12:00'"],
+    ['Open a read-only copy of the data as of noon UTC', "restore open --target-time '2026-03-01 12:00Z'"],
   ],
   'restore close': [['Remove the copy when you are done', 'restore close']],
   'restore test': [['Check that the newest backup can be restored', 'restore test']],

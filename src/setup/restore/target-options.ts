@@ -9,7 +9,7 @@ import {
   timeTarget,
 } from './recovery-target.js';
 import type { OtherSource, SourceRequest } from './restore-source.js';
-import { parseTargetTime } from './target-time.js';
+import { parseTargetTime, refuseTimeWithoutZone } from './target-time.js';
 
 export interface TargetOptions {
   readonly targetTime?: string;
@@ -52,7 +52,9 @@ function targetOf(options: TargetOptions, zones?: readonly string[]): RecoveryTa
   if (beforeXid !== undefined) return parseXidTarget(beforeXid);
   if (targetName !== undefined) return parseNameTarget(targetName);
   if (targetLsn !== undefined) return parseLsnTarget(targetLsn);
-  return targetTime === undefined ? null : timeTarget(parseTargetTime(targetTime, Date.now() + 1, zones));
+  if (targetTime === undefined) return null;
+  refuseTimeWithoutZone(targetTime);
+  return timeTarget(parseTargetTime(targetTime, Date.now() + 1, zones));
 }
 
 /** The command line of `words`, with the option of `other` in place of its earlier value. */

@@ -12,7 +12,18 @@ export interface TargetTime {
 const pattern =
   /^(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d{1,9}))?)? ?(?:Z|UTC|GMT|([+-])(0\d|1[0-5])(?::?([0-5]\d))?|([a-z][\w/+-]*))?$/i;
 
-/** A time without a zone is in UTC, like the times that pgkeeper prints. `ownZones` are the server's. */
+const withoutZone = /^\S+[ T][\d:.,]+$/;
+
+/** The user may mean the zone of a log, a host or a watch. A wrong guess would lose hours of commits, or keep the mistake. */
+export function refuseTimeWithoutZone(given: string): void {
+  const time = given.trim();
+  if (pattern.test(time) && withoutZone.test(time))
+    throw wrongUsage(`--target-time "${time}" has no time zone`, [
+      `Add the zone that you mean, as in '${time} UTC', '${time}+01' or '${time} Europe/Berlin'.`,
+    ]);
+}
+
+/** Reads a time without a zone as UTC. `ownZones` are the server's. */
 export function parseTargetTime(
   given: string,
   nowMs: number,
@@ -24,7 +35,7 @@ export function parseTargetTime(
   const asUtc = Date.parse(`${written}Z`);
   const notTime = (): Error =>
     wrongUsage(`--target-time "${given}" is not a time`, [
-      "Write it as in '2026-03-01 12:00:00+01'. The zone may also be CET or Europe/Berlin; without one the time is in UTC.",
+      "Write it as in '2026-03-01 12:00:00+01'. The zone may also be UTC, CET or Europe/Berlin.",
     ]);
   // Date.parse turns February 30 into a day of March.
   if (Number.isNaN(asUtc) || !new Date(asUtc).toISOString().startsWith(written)) throw notTime();

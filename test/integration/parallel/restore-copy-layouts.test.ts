@@ -99,7 +99,7 @@ describe("a server with Debian's layout and a linked pg_wal", { concurrency: fal
     );
     await failsToOpen(host, changed('echo 13 > PG_VERSION'), 4, /major upgrade/);
     await failsToOpen(host, plainBackup(folder, `cp -al ${folder}/backup/. %d`), 4, /hard links/);
-    await failsToOpen(host, [...plain, '--target-time', '2020-01-01 00:00'], 1, /before the backup/);
+    await failsToOpen(host, [...plain, '--target-time', '2020-01-01 00:00Z'], 1, /before the backup/);
   });
 
   test('a backup that the command has moved is not deleted', async (context) => {

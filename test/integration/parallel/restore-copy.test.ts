@@ -153,8 +153,8 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
 
   cluster.step('a bad request leaves nothing behind', async () => {
     await failsToOpen(n2, ['--target-time', 'noon'], 2, /is not a time/);
-    await failsToOpen(n2, ['--target-time', '2999-01-01 00:00'], 2, /in the future/);
-    await failsToOpen(n2, ['--target-time', '2020-01-01 00:00'], 1, /backup set|before the backup/);
+    await failsToOpen(n2, ['--target-time', '2999-01-01 00:00Z'], 2, /in the future/);
+    await failsToOpen(n2, ['--target-time', '2020-01-01 00:00Z'], 1, /backup set|before the backup/);
     await failsToOpen(n2, ['--from-backup', 'true'], 4, /has no %d/);
     await failsToOpen(
       n2,

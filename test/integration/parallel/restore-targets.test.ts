@@ -82,7 +82,7 @@ describe('the targets of restore open', { concurrency: false, skip: whyNoPgBackR
     assert.equal(await priceIn(...command), '3');
     const time = [
       '--target-time',
-      await value("select to_char(now() at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS')"),
+      await value("select to_char(now() at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS') || 'Z'"),
     ];
     await failsToOpen(
       n1,

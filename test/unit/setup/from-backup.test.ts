@@ -20,6 +20,7 @@ import { outwardSettings, turnedOff, turnedOffLines } from '../../../src/setup/r
 import { partsCreated, refuseForeignParts } from '../../../src/setup/restore/outside-parts.js';
 import { recoveryFailure } from '../../../src/setup/restore/recovery-failure.js';
 import { isolateFiles, prepareFiles } from '../../../src/setup/restore/restored-files.js';
+import { parseTargetOptions } from '../../../src/setup/restore/target-options.js';
 import { parseTargetTime } from '../../../src/setup/restore/target-time.js';
 
 const nowMs = Date.parse('2026-06-01T00:00:00Z');
@@ -40,6 +41,13 @@ test('a target time is converted to UTC, with its microseconds', () => {
     '2026-03-01 12:00:00': '2026-03-01 12:00:00+00',
   };
   for (const [given, text] of Object.entries(cases)) assert.equal(parseTargetTime(given, nowMs).text, text);
+});
+
+test('a restore refuses a target time without a zone', () => {
+  for (const targetTime of ['2020-03-01 12:00', '2020-03-01T12:00:00', ' 2020-03-01 12:00:00.5 '])
+    assert.throws(() => parseTargetOptions({ targetTime }), /has no time zone/, targetTime);
+  for (const zone of ['Z', ' UTC', '+00', '-00:00', ' -0000', ' Europe/London'])
+    assert.equal(parseTargetOptions({ targetTime: `2020-03-01 12:00${zone}` }).target?.ms, 1583064e6, zone);
 });
 
 test('a bad or future target time is refused', () => {
