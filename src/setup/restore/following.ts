@@ -1,5 +1,5 @@
 /** The timeline that a recovery follows, and what it says of the WAL that it leaves aside. Pure. */
-import { formatLsn } from '../../core/formats/lsn.js';
+import { formatLsn, type Lsn } from '../../core/formats/lsn.js';
 import type { ArchivedTimeline } from '../../process/archive/archive-contents.js';
 import type { Branch } from '../../process/archive/choose-timeline.js';
 import { timeText } from './target-time.js';
@@ -15,6 +15,8 @@ export interface Following {
   readonly aside: readonly Branch[] | null;
   /** The later timelines of which the archive has WAL, but no history file. */
   readonly unreachable: readonly ArchivedTimeline[];
+  /** Where the last segment of each timeline begins. Empty if the archive cannot be listed. */
+  readonly lastSegments: readonly Lsn[];
   /** The command line that follows another timeline, with the words that lead to it. */
   readonly adviceFor: (timeline: number) => string;
 }

@@ -28,6 +28,8 @@ export interface RecoveryEnd {
   readonly wantsLatest: boolean;
   /** As in `Following`. */
   readonly unreachable?: readonly ArchivedTimeline[];
+  /** As in `Following`. They reveal a gap of any length, which `distances` can miss. */
+  readonly lastSegments: readonly Lsn[];
   readonly newTimeline: number;
   readonly start: Lsn;
   readonly end: Lsn;
@@ -191,7 +193,7 @@ async function hasGrown(
   return isValid;
 }
 
-type Archive = Pick<RecoveryEnd, 'fetches' | 'history' | 'segmentBytes' | 'fetch'>;
+type Archive = Pick<RecoveryEnd, 'fetches' | 'history' | 'lastSegments' | 'segmentBytes' | 'fetch'>;
 
 /** The start of the last segment that recovery has asked for. */
 function lastRequested({ fetches, segmentBytes }: Archive): bigint {
@@ -203,11 +205,11 @@ function lastRequested({ fetches, segmentBytes }: Archive): bigint {
 
 /** The first segment that is found in the archive after the one at `last`. */
 function segmentAfter(archive: Archive, last: bigint): Promise<string | null> {
-  const { history, segmentBytes } = archive;
+  const { history, lastSegments, segmentBytes } = archive;
   const size = BigInt(segmentBytes);
   return firstInArchive(
     archive,
-    [...distances.map((distance) => last + BigInt(distance) * size), ...history.past.map((one) => one.end)]
+    [...distances.map((distance) => last + BigInt(distance) * size), ...history.past.map((one) => one.end), ...lastSegments]
       .filter((position) => position >= last + size)
       .map((position) => segmentAt(history, position, segmentBytes)),
   );

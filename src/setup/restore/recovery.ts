@@ -144,6 +144,7 @@ export async function recover(
   const archive = (history: History) => ({
     fetches: fetchLog.fetches,
     history,
+    lastSegments: following.lastSegments,
     segmentBytes: writtenSegments(folder)[0]?.bytes ?? 0,
     fetch: (name: string, inspect?: (file: string) => Promise<void>) =>
       fetchOnce(place, command, name, inspect),

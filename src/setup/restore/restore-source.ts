@@ -251,6 +251,7 @@ export class RestoreSource {
         isAbandoned: false,
         aside: null,
         unreachable: [],
+        lastSegments: [],
         adviceFor,
       };
     }
@@ -268,6 +269,7 @@ export class RestoreSource {
       unreachable: contents.filter(
         ({ timeline, hasHistory, last }) => timeline > followed.timeline && !hasHistory && last !== null,
       ),
+      lastSegments: contents.flatMap(({ last }) => last?.start ?? []),
       adviceFor,
     };
   }
