@@ -82,6 +82,7 @@ export async function inspectCluster(
     { problems: releaseProblems(reports) },
     { problems: [...upgradeObstacles(cluster, master), ...archiveProblems, ...versionProblems(reports)] },
     { problems: byNodes(reports, 'problems'), warnings: byNodes(reports, 'warnings') },
+    { problems: options.acceptDataLoss === true ? [] : byNodes(reports, 'losses').map(withConsentAdvice) },
     aboutCluster(cluster),
   ]);
   const unlinkable = (cluster.replicas ?? [])
@@ -89,6 +90,8 @@ export async function inspectCluster(
     .map(({ voter }) => voter.name);
   return { ...findings, plan, unlinkable, from: facts.version, to: ofMaster?.version ?? null };
 }
+
+const withConsentAdvice = (loss: string): string => `${loss}; to upgrade anyway, add --accept-data-loss`;
 
 /** A copy asks pgBackRest first, and does not use it until the new version has a backup (usable-backup.ts). */
 function waitsForNewBackup(command: string): boolean {
@@ -150,9 +153,9 @@ async function reportOf({ name, conninfo }: Voter, id: string): Promise<HostRepo
 
 /** Each message once, with the nodes that gave it. */
 function byNodes(reports: readonly HostReport[], kind: keyof Findings): readonly string[] {
-  const messages = new Set(reports.flatMap((report) => report[kind]));
+  const messages = new Set(reports.flatMap((report) => report[kind] ?? []));
   return [...messages].map((message) => {
-    const names = reports.filter((report) => report[kind].includes(message)).map(({ node }) => node);
+    const names = reports.filter((report) => report[kind]?.includes(message)).map(({ node }) => node);
     return `on ${names.join(', ')}: ${message}`;
   });
 }

@@ -8,6 +8,7 @@ export interface UpgradeOptions extends ConnectionOptions {
   readonly newBin?: string;
   readonly check?: boolean;
   readonly copy?: boolean;
+  readonly acceptDataLoss?: boolean;
   readonly abort?: boolean;
   readonly masterIsDown?: boolean;
   readonly archiveCommand?: string;

@@ -25,6 +25,8 @@ export interface Findings {
   /** Each of these stops the upgrade. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
+  /** In short, the warnings that stop the upgrade without --accept-data-loss. A worker of 0.9.0 reports none. */
+  readonly losses?: readonly string[];
 }
 
 export interface HostReport extends Findings {
@@ -56,9 +58,10 @@ export function truncateMessages(messages: readonly string[]): readonly string[]
   return result;
 }
 
-export function joinFindings(all: readonly Partial<Findings>[]): Findings {
+export function joinFindings(all: readonly Partial<Findings>[]): Required<Findings> {
   return {
     problems: all.flatMap(({ problems = [] }) => problems),
     warnings: all.flatMap(({ warnings = [] }) => warnings),
+    losses: all.flatMap(({ losses = [] }) => losses),
   };
 }

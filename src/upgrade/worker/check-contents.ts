@@ -42,7 +42,7 @@ export async function checkContents(
   input: CheckInput & { readonly mayRunPgUpgrade: boolean },
 ): Promise<Partial<Findings>> {
   const [facts] = (await queryRows(client, factsSql)) as [Contents];
-  if (facts.isStandby) return { warnings: await lostOnStandby(facts, input.masterConninfo) };
+  if (facts.isStandby) return lostOnStandby(facts, input.masterConninfo);
   if (!input.mayRunPgUpgrade) return lossesOf(facts);
   const { dataDirectory } = workspace;
   const logins = await loginsOfSuperusers(client, input.ownConninfo, dataDirectory);
@@ -59,14 +59,18 @@ export async function checkContents(
 }
 
 /** The workers copy the master's slots to the standbys again. */
-async function lostOnStandby({ slots }: Contents, masterConninfo: string | null): Promise<readonly string[]> {
+async function lostOnStandby({ slots }: Contents, masterConninfo: string | null): Promise<Partial<Findings>> {
   const read = (master: pg.Client): Promise<Contents[]> => queryRows<Contents>(master, factsSql);
   const [master] =
     masterConninfo === null ? [] : await withClient(masterConninfo, upgradeSession, read).catch(() => []);
-  return slots
-    .filter(({ name }) => !isManagedSlot(name) && !master?.slots.some((slot) => slot.name === name))
-    .map(({ name }) => `the slot "${name}" will be lost, because pg_upgrade keeps no slot of a standby`);
+  const lost = slots.filter(({ name }) => !isManagedSlot(name) && !master?.slots.some((slot) => slot.name === name));
+  return {
+    warnings: lost.map(({ name }) => `the slot "${name}" will be lost, because pg_upgrade keeps no slot of a standby`),
+    losses: lost.map(slotLoss),
+  };
 }
+
+const slotLoss = ({ name }: { readonly name: string }): string => `the upgrade would lose the slot "${name}"`;
 
 /** The real run needs no login, because it starts the old server with rules of its own. */
 function findingOf(failure: string, superuser: string): Partial<Findings> {
@@ -82,6 +86,10 @@ export function lossesOf({ major, slots, origins, hasCommitTimes, unarchived }: 
   const logical = slots.filter(({ isLogical }) => isLogical);
   const keepsLogical = major >= since.upgradeKeepsLogicalSlots;
   return {
+    losses: [
+      ...[...physical, ...(keepsLogical ? [] : logical)].map(slotLoss),
+      ...origins.map((name) => `the upgrade would lose the replication origin "${name}"`),
+    ],
     problems: [
       ...(unarchived === null
         ? []

@@ -68,6 +68,7 @@ export async function runHostCheck(): Promise<ExitCode> {
     ...findings,
     problems: truncateMessages(findings.problems),
     warnings: truncateMessages(findings.warnings),
+    losses: truncateMessages(findings.losses ?? []),
     readers: Object.fromEntries(readers),
     archive: archiveOf(dataDirectory),
     provesLinks: true,
@@ -106,10 +107,10 @@ async function checkTarget(input: CheckInput): Promise<Findings & Pick<HostRepor
   } catch (error) {
     return { problems: [messageOf(error)], warnings: [] };
   }
-  const { problems, warnings } = await withClient(input.ownConninfo, upgradeSession, (client) =>
+  const findings = await withClient(input.ownConninfo, upgradeSession, (client) =>
     checkHost(client, input, target),
   );
-  return { problems, warnings, version: target.version };
+  return { ...findings, version: target.version };
 }
 
 async function checkHost(

@@ -21,15 +21,19 @@ export async function checkIndexes(
   uses: readonly Use[],
 ): Promise<Partial<Findings>> {
   const warnings: string[] = [];
+  const losses: string[] = [];
   for (const use of uses) {
     const changed = new Map<Collation, string>();
     for (const collation of use.collations.filter(({ version }) => version !== null)) {
       const version = await versionIn(fresh, collation);
       if (version !== null && version !== collation.version) changed.set(collation, version);
     }
-    warnings.push(...warningsOf(use, major, changed));
+    const found = warningsOf(use, major, changed);
+    warnings.push(...found);
+    if (found.length > 0)
+      losses.push(`queries in the database ${use.database} could miss rows until you have rebuilt what the warnings list`);
   }
-  return { warnings };
+  return { warnings, losses };
 }
 
 /** CREATE COLLATION would refuse a locale that does not fit the scratch database's encoding, so this writes the row. */

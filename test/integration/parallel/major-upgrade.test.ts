@@ -63,7 +63,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
   const spaceOf = ({ name }: SetupHost): string => join(scene.folder, `space-${name}`);
   const archive = (name: string): string => join(scene.folder, name);
   const copyTo = (name: string): string => `test ! -f ${archive(name)}/%f && cp %p ${archive(name)}/%f`;
-  const newArchive = ['--archive-command', copyTo('new')];
+  const newArchive = ['--archive-command', copyTo('new'), '--accept-data-loss'];
   let master = n1;
   const standbys = () => hosts.filter((host) => host !== master) as [SetupHost, SetupHost];
 
@@ -132,7 +132,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
     const startTimes = () =>
       Promise.all(hosts.map((host) => host.query('select pg_postmaster_start_time()')));
     const started = await startTimes();
-    const { code, out, err } = await scene.upgrade(standby, '--check', '--json');
+    const { code, out, err } = await scene.upgrade(standby, '--check', '--json', '--accept-data-loss');
     writeFileSync(file, before);
     assert.equal(code, 4, out + err);
     const { problems, warnings } = JSON.parse(out);

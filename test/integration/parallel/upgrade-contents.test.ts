@@ -126,7 +126,7 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
 
   cluster.step('the check refuses a table that is being copied, and names the indexes', async () => {
     await psql(n1, 'shop', `update pg_subscription_rel set srsubstate = 'd'`);
-    const { code, out, err } = await upgrade('--check');
+    const { code, out, err } = await upgrade('--check', '--accept-data-loss');
     await psql(n1, 'shop', `update pg_subscription_rel set srsubstate = 'r'`);
     assert.equal(code, 4, out + err);
     const found = JSON.parse(out);
@@ -142,12 +142,22 @@ describe('the contents after a major upgrade', { concurrency: false, skip: whyNo
       );
   });
 
+  cluster.step('the upgrade refuses to lose a slot, or to leave indexes that miss rows', async () => {
+    await n1.query("select pg_create_physical_replication_slot('barman')");
+    const { code, out, err } = await upgrade('--yes');
+    await n1.query("select pg_drop_replication_slot('barman')");
+    assert.equal(code, 4, out + err);
+    const problems = JSON.parse(out).problems.join('\n');
+    assert.match(problems, /on n1.*: the upgrade would lose the slot "barman"; .* add --accept-data-loss/);
+    if (hasIcu) assert.match(problems, /queries in the database shop could miss rows .* --accept-data-loss/);
+  });
+
   cluster.step("the upgrade shows pg_upgrade's warnings, with the files that they name", async () => {
     writer = (async () => {
       for (let id = 1000; writes; await delay(50))
         await publisher.server.poll(`insert into public.live values (${id++})`);
     })();
-    const { out, err } = await succeeds(upgrade('--yes'));
+    const { out, err } = await succeeds(upgrade('--yes', '--accept-data-loss'));
     ({ warnings } = JSON.parse(out));
     const [plan = '', ending = ''] = err.split('left for you to do');
     for (const warning of warnings) assert.ok(ending.includes(warning), warning);

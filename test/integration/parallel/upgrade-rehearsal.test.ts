@@ -102,7 +102,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
   });
 
   const upgrade = (...more: readonly string[]) =>
-    cluster.run(n1, 'upgrade', '--new-bin', copyOf('bin'), '--json', ...more);
+    cluster.run(n1, 'upgrade', '--new-bin', copyOf('bin'), '--json', '--accept-data-loss', ...more);
 
   async function check(expected: number): Promise<{ problems: string[]; all: string }> {
     const { code, out, err } = await upgrade('--check');
