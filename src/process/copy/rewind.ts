@@ -36,7 +36,7 @@ import { logPaths } from './own-logs.js';
 import { discardInnerCopy } from './restore-copy.js';
 import { hastenCheckpoint, sourceProblem } from './source-fitness.js';
 import { withSourceWatch } from './source-watch.js';
-import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished } from './unfinished-data.js';
+import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished, rewindPipePath, unfinishedPaths } from './unfinished-data.js';
 import { unlockFiles } from './unlock-files.js';
 import { missingFrom } from './wal-files.js';
 
@@ -98,17 +98,19 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
   keepAside(dataDirectory, kept);
   const lostLogs = await moveOwnFilesAside(dataDirectory, logs, kept);
   const { host, port } = parseTarget(source);
-  markUnfinished(dataDirectory, {
-    what: 'rewind',
-    epoch: request.epoch ?? 0,
-    source: `${host}:${port}`,
-    since: new Date().toISOString(),
-  });
+  const epoch = request.epoch ?? 0;
+  const mark = { what: 'rewind', epoch, source: `${host}:${port}`, since: new Date().toISOString() } as const;
+  markUnfinished(dataDirectory, mark);
+  const isMarkInside = existsSync(unfinishedPaths(dataDirectory)[1]);
+  if (isMarkInside) await makePipe(rewindPipePath(dataDirectory, epoch));
   replaceLinks(dataDirectory, kept);
   const signal = join(dataDirectory, 'standby.signal');
+  // pg_rewind would remove a regular standby.signal, because the source has none. A reboot would then start a
+  // second master with the source's synchronous_standby_names, which is empty in a degraded cluster.
   // -R writes standby.signal at the very end, and would block forever on a named pipe.
   const options = (await makePipe(signal)) ? [] : ['-R'];
   const ran = await run(request, [...options, ...restoreOption(dataDirectory, archive)]);
+  if (isMarkInside) markUnfinished(dataDirectory, mark);
   const outcome = checkWal(dataDirectory, archive, ran);
   replaceFile(signal, '');
   if (ran.kind === 'rewound' || (ran.kind === 'failed' && ran.changed)) await removeLogs(dataDirectory, logs);
@@ -126,13 +128,7 @@ async function rewindUnlocked(request: RewindRequest): Promise<Ran> {
 
 const pipeTimeoutMs = 10_000;
 
-/**
- * Makes standby.signal a named pipe, which pg_rewind ignores and PostgreSQL accepts. Returns false if that
- * fails.
- *
- * pg_rewind would remove a regular file, because the source has none. A reboot would then start a second
- * master with the source's synchronous_standby_names, which is empty in a degraded cluster.
- */
+/** Makes a named pipe, which pg_rewind ignores, and which PostgreSQL accepts as standby.signal. False if that fails. */
 async function makePipe(path: string): Promise<boolean> {
   const temporary = `${path}.pgkeeper`;
   removeEntry(temporary);

@@ -3,7 +3,7 @@
  * server must not be started while it exists.
  *
  * The marker lies beside the data directory, because pg_rewind removes unknown files inside. It lies inside
- * only if the parent is not writable.
+ * only if the parent is not writable. A named pipe, which pg_rewind ignores, then stands in for it during a rewind.
  */
 
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, truncateSync } from 'node:fs';
@@ -67,6 +67,30 @@ export function unfinishedPaths(dataDirectory: string): readonly [string, string
   return [besideOf(dataDirectory, 'pgkeeper-unfinished'), join(dataDirectory, 'pgkeeper.unfinished')];
 }
 
+const pipePrefix = 'pgkeeper.rewinding-';
+
+/** A pipe has no contents, so its name has the source's epoch. */
+export function rewindPipePath(dataDirectory: string, epoch: number): string {
+  return join(dataDirectory, `${pipePrefix}${epoch}`);
+}
+
+/** The epochs of the pipes that exist. */
+function rewindPipeEpochs(dataDirectory: string): readonly number[] {
+  try {
+    return readdirSync(dataDirectory)
+      .filter((name) => name.startsWith(pipePrefix))
+      .map((name) => Number(name.slice(pipePrefix.length)))
+      .filter(Number.isInteger);
+  } catch {
+    // The data directory is missing, or may not be listed.
+    return [];
+  }
+}
+
+function removeRewindPipes(dataDirectory: string): void {
+  for (const epoch of rewindPipeEpochs(dataDirectory)) removeEntry(rewindPipePath(dataDirectory, epoch));
+}
+
 /** The marker is durable when this returns. */
 export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
   const [beside, inside] = unfinishedPaths(dataDirectory);
@@ -78,9 +102,11 @@ export function markUnfinished(dataDirectory: string, mark: Unfinished): void {
   } catch {
     replaceFile(inside, text);
   }
+  removeRewindPipes(dataDirectory);
 }
 
 export function clearUnfinished(dataDirectory: string): void {
+  removeRewindPipes(dataDirectory);
   for (const path of unfinishedPaths(dataDirectory)) {
     try {
       removeEntry(path);
@@ -94,7 +120,10 @@ export function clearUnfinished(dataDirectory: string): void {
 /** Null if the data are complete. An unreadable marker still counts as a marker. */
 export function readUnfinished(dataDirectory: string): Unfinished | null {
   const path = unfinishedPaths(dataDirectory).find((path) => existsSync(path) && statSync(path).size > 0);
-  if (path === undefined) return null;
+  if (path === undefined) {
+    const [epoch] = rewindPipeEpochs(dataDirectory);
+    return epoch === undefined ? null : { what: 'rewind', epoch, source: 'unknown', since: 'unknown' };
+  }
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as Unfinished;
   } catch {

@@ -62,12 +62,6 @@ describe('commands as root', { concurrency: false, skip }, () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test('check warns if the owner may not write beside the data directory', async () => {
-    chmodSync(folder, 0o500);
-    const text = await ends(['check'], 1).finally(() => chmodSync(folder, 0o700));
-    assert.match(text, /WARNING n1: \S+ may not write to/);
-  });
-
   test("proxy-config asks as the owner, and writes into a folder of root's", async () => {
     const out = mkdtempSync(join(tmpdir(), 'pgkeeper-proxy-'));
     try {

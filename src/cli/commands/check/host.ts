@@ -4,7 +4,6 @@ import { about, type Finding, problemOf } from '../../../cluster/diagnosis/findi
 import { fileFindings } from '../../../cluster/file-obstacles.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { gateLibraryFindings } from './gate-library.js';
-import { markerPathFindings } from './marker-path.js';
 import { otherManagerFindings } from './other-managers.js';
 import { restoreCopyFindings } from './restore-copy.js';
 
@@ -22,7 +21,6 @@ export async function directoryFindings(name: string, dataDirectory: string): Pr
     ...(await otherManagerFindings(name, dataDirectory)),
     ...(await fileFindings(name, dataDirectory)),
     ...gateLibraryFindings(name, dataDirectory),
-    ...markerPathFindings(name, dataDirectory),
     ...(await restoreCopyFindings(name, dataDirectory)),
   ];
 }
