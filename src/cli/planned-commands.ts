@@ -230,7 +230,10 @@ function addUpgrade(program: Command, finish: Finish): void {
       '--keep-archive <command>',
       'keep archive_command, and run this shell command on the master to prepare the archive for the new version',
     )
-    .option('--accept-data-loss', 'upgrade even if replication slots or origins are lost, or indexes must be rebuilt afterwards')
+    .option(
+      '--accept-data-loss',
+      'upgrade even if replication slots or origins are lost, or indexes must be rebuilt afterwards',
+    )
     .addOption(new Option('--abort', 'go back to the old version').conflicts(['check', 'dryRun']))
     .option('--master-is-down', 'with --abort: confirm that the master is lost, and stays down')
     .option('-D, --data-directory <dir>', 'data directory of the local server (default: detected)')

@@ -138,6 +138,10 @@ function addJoin(program: Command, finish: Finish): void {
     .requiredOption('--from <conninfo>', 'address or connection string of any node of the cluster')
     .option('--force', 'replace a stopped or unused server; its data is moved aside')
     .option(
+      '--accept-other-collation',
+      "join even if this host's C library or ICU may sort text differently from the master's",
+    )
+    .option(
       '--clone-command <command>',
       'shell command that restores a backup into %d (default: pg_keeper.clone_command)',
     );

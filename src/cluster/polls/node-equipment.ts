@@ -52,7 +52,7 @@ const equipmentSql = `select (${valuesInForceSql}) as "values", (${backupsSql}) 
 /** It fails on a damaged control file. */
 const extensionsSql = 'select array(select name::text from pg_available_extensions) as found';
 
-const collationsSql = `select json_object_agg(datname, coalesce(pg_database_collation_actual_version(oid), 'none')) as found
+export const collationVersionsSql = `select json_object_agg(datname, coalesce(pg_database_collation_actual_version(oid), 'none')) as found
   from pg_database where not datistemplate`;
 
 export function readEquipment(
@@ -82,7 +82,7 @@ export function readEquipment(
     const extensions = await optional<readonly string[]>('the installed extensions', extensionsSql);
     const collations =
       majorOfNumber(poll.serverVersion) >= since.databaseCollationVersions
-        ? await optional<EquippedNode['collations']>('the collation versions', collationsSql)
+        ? await optional<EquippedNode['collations']>('the collation versions', collationVersionsSql)
         : null;
     return {
       ...own,

@@ -36,7 +36,14 @@ import { logPaths } from './own-logs.js';
 import { discardInnerCopy } from './restore-copy.js';
 import { hastenCheckpoint, sourceProblem } from './source-fitness.js';
 import { withSourceWatch } from './source-watch.js';
-import { clearUnfinished, endOrphanedRewind, markUnfinished, readUnfinished, rewindPipePath, unfinishedPaths } from './unfinished-data.js';
+import {
+  clearUnfinished,
+  endOrphanedRewind,
+  markUnfinished,
+  readUnfinished,
+  rewindPipePath,
+  unfinishedPaths,
+} from './unfinished-data.js';
 import { unlockFiles } from './unlock-files.js';
 import { missingFrom } from './wal-files.js';
 

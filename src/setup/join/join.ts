@@ -40,6 +40,7 @@ import { CopyDisplay } from '../standby/copy-display.js';
 import { KeptWal } from '../standby/kept-wal.js';
 import { copyStandby } from '../standby/standby-copy.js';
 import { readReplayProgress, streamOn, untilStreaming } from '../standby/streaming.js';
+import { collationSteps } from './collations.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';
 import { askedParts, type HostJoinOptions, type JoinHostPlan, onlyNode, planJoinHost } from './host-setup.js';
@@ -288,7 +289,10 @@ function registrySteps(
   return [
     ...(isMaster(ready, options)
       ? []
-      : [{ text: 'wait until it streams', run: () => untilItStreams(ready, name).catch(withCause) }]),
+      : [
+          { text: 'wait until it streams', run: () => untilItStreams(ready, name).catch(withCause) },
+          ...collationSteps(ready, options),
+        ]),
     ...beforeRegistration,
     ...workerSteps(server),
     {

@@ -18,13 +18,12 @@ import { lastValue } from '../../process/configuration-file.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { formatDuration, parseDuration } from '../../text/duration.js';
-import type { SetupOptions } from '../host/options.js';
 import type { Step } from '../host/plan.js';
-import type { LocalServer } from '../node/local-server.js';
 import { workerSteps } from '../node/node-steps.js';
 import { identify } from '../standby/source.js';
 import { readReplayProgress } from '../standby/streaming.js';
 import type { CloneTarget } from '../standby/target.js';
+import { collationSteps, type Joining } from './collations.js';
 import { type JoinOptions, type JoinSource, onPresentMaster, withPassword } from './source.js';
 
 export interface ReplicaPlan {
@@ -119,21 +118,12 @@ function upstreamOf({ name, upstream }: JoinOptions, source: JoinSource): Replic
   throw wrongUsage(`--upstream "${wanted}": no node or replica has that name; there are ${names}`);
 }
 
-interface Joining {
-  readonly source: JoinSource;
-  readonly server: LocalServer;
-  readonly conninfo: string;
-}
-
 /**
  * The delay begins last. Until then the server catches up, replays its own registration and changes its
  * upstream server. With a delay, each of these would take that long.
  */
-export function replicaSteps(
-  joining: Joining,
-  { name, zone }: SetupOptions,
-  plan: ReplicaPlan,
-): readonly Step[] {
+export function replicaSteps(joining: Joining, options: JoinOptions, plan: ReplicaPlan): readonly Step[] {
+  const { name, zone } = options;
   const { source, server, conninfo } = joining;
   const { upstream, delay, isDelayedAlready } = plan;
   const change = (changes: Readonly<Record<string, string>>): Promise<void> => {
@@ -168,7 +158,10 @@ export function replicaSteps(
     ...(delay === '0' ? setDelay : []),
     ...(isDelayedAlready
       ? []
-      : [{ text: 'wait until it streams', run: () => until(streamsSql, [], 'runs, but does not stream') }]),
+      : [
+          { text: 'wait until it streams', run: () => until(streamsSql, [], 'runs, but does not stream') },
+          ...collationSteps(joining, options),
+        ]),
     {
       text: `register ${name} as a replica`,
       run: async () => {

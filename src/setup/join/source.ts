@@ -19,6 +19,7 @@ import { askPassword, givenPassword, workerRole } from '../host/password.js';
 export interface JoinOptions extends SetupOptions {
   readonly from: string;
   readonly force?: boolean;
+  readonly acceptOtherCollation?: boolean;
   readonly replica?: boolean;
   readonly upstream?: string;
   readonly delay?: string;

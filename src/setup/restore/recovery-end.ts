@@ -209,7 +209,11 @@ function segmentAfter(archive: Archive, last: bigint): Promise<string | null> {
   const size = BigInt(segmentBytes);
   return firstInArchive(
     archive,
-    [...distances.map((distance) => last + BigInt(distance) * size), ...history.past.map((one) => one.end), ...lastSegments]
+    [
+      ...distances.map((distance) => last + BigInt(distance) * size),
+      ...history.past.map((one) => one.end),
+      ...lastSegments,
+    ]
       .filter((position) => position >= last + size)
       .map((position) => segmentAt(history, position, segmentBytes)),
   );

@@ -63,9 +63,13 @@ async function lostOnStandby({ slots }: Contents, masterConninfo: string | null)
   const read = (master: pg.Client): Promise<Contents[]> => queryRows<Contents>(master, factsSql);
   const [master] =
     masterConninfo === null ? [] : await withClient(masterConninfo, upgradeSession, read).catch(() => []);
-  const lost = slots.filter(({ name }) => !isManagedSlot(name) && !master?.slots.some((slot) => slot.name === name));
+  const lost = slots.filter(
+    ({ name }) => !isManagedSlot(name) && !master?.slots.some((slot) => slot.name === name),
+  );
   return {
-    warnings: lost.map(({ name }) => `the slot "${name}" will be lost, because pg_upgrade keeps no slot of a standby`),
+    warnings: lost.map(
+      ({ name }) => `the slot "${name}" will be lost, because pg_upgrade keeps no slot of a standby`,
+    ),
     losses: lost.map(slotLoss),
   };
 }

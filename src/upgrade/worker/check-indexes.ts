@@ -31,7 +31,9 @@ export async function checkIndexes(
     const found = warningsOf(use, major, changed);
     warnings.push(...found);
     if (found.length > 0)
-      losses.push(`queries in the database ${use.database} could miss rows until you have rebuilt what the warnings list`);
+      losses.push(
+        `queries in the database ${use.database} could miss rows until you have rebuilt what the warnings list`,
+      );
   }
   return { warnings, losses };
 }

@@ -15,7 +15,7 @@ describe('the refusals of a restore', { concurrency: false, skip: whyNoPgBackRes
   cluster.step('a time needs its zone', async () => {
     await cluster.create(1, 'timezone=Asia/Tokyo');
     const [{ time }] = await n1.query('select localtimestamp::text as time');
-    await failsToOpen(n1, ['--target-time', time], 2, /has no time zone[^]* UTC'/);
+    await failsToOpen(n1, ['--target-time', time], 2, /has no time zone.* UTC'/s);
   });
 
   cluster.step('a long gap just before the end of the archive is found', async () => {

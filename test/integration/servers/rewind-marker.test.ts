@@ -26,10 +26,16 @@ test("the source's epoch stays known after pg_rewind has removed the marker", as
   const parent = dirname(dataDirectory);
   // This holds the moment at which a power cut would leave the data without a marker.
   const program = join(parent, 'slow-rewind');
-  writeFileSync(program, `#!/bin/sh\n'${join(installation.binDirectory, 'pg_rewind')}' "$@" && sleep 1\n`, { mode: 0o755 });
+  writeFileSync(program, `#!/bin/sh\n'${join(installation.binDirectory, 'pg_rewind')}' "$@" && sleep 1\n`, {
+    mode: 0o755,
+  });
   const epochs = new Set<number | undefined>();
   const timer = setInterval(() => {
-    if (existsSync(join(dataDirectory, 'backup_label')) && !unfinishedPaths(dataDirectory).some(existsSync) && epochs.size === 0)
+    if (
+      existsSync(join(dataDirectory, 'backup_label')) &&
+      !unfinishedPaths(dataDirectory).some(existsSync) &&
+      epochs.size === 0
+    )
       epochs.add(readUnfinished(dataDirectory)?.epoch);
   }, 1);
   chmodSync(parent, 0o500);
@@ -42,5 +48,8 @@ test("the source's epoch stays known after pg_rewind has removed the marker", as
   assert.equal(outcome.kind, 'rewound', JSON.stringify(outcome));
   assert.deepEqual([...epochs], [7]);
   assert.equal(readUnfinished(dataDirectory), null);
-  assert.deepEqual(readdirSync(dataDirectory).filter((name) => name.includes('rewinding')), []);
+  assert.deepEqual(
+    readdirSync(dataDirectory).filter((name) => name.includes('rewinding')),
+    [],
+  );
 });

@@ -135,7 +135,9 @@ test('logical slots are lost before 17, and need their consumer from 17 on', () 
   );
   assert.deepEqual(lossesOf({ ...facts, major: 17 }).warnings, []);
   assert.deepEqual(lossesOf({ ...facts, major: 16 }).losses, ['the upgrade would lose the slot "s"']);
-  assert.deepEqual(lossesOf({ ...facts, major: 17, origins: ['o'] }).losses, ['the upgrade would lose the replication origin "o"']);
+  assert.deepEqual(lossesOf({ ...facts, major: 17, origins: ['o'] }).losses, [
+    'the upgrade would lose the replication origin "o"',
+  ]);
 });
 
 test('a worker of release 0.4.0 stops the upgrade', () => {
