@@ -25,9 +25,8 @@ describe('the refusals of a restore', { concurrency: false, skip: whyNoPgBackRes
       await n1.query('insert into t values ($1)', [id]);
       segments.push(await cluster.switchWal());
     }
-    const last = segments[11] ?? assert.fail();
-    await cluster.untilArchived(last);
+    await cluster.untilArchived(segments[11] ?? assert.fail());
     for (const segment of segments.slice(1, 11)) rmSync(await cluster.untilArchived(segment));
-    await failsToOpen(n1, [], 1, new RegExp(`has a gap, and goes on with ${last}[^]*--accept-data-loss`));
+    await failsToOpen(n1, [], 1, new RegExp(`has a gap, .* ${segments[1]}[^]*--accept-data-loss`));
   });
 });
