@@ -14,7 +14,10 @@ interface Side {
 }
 
 export async function measureSubscription(site: Site, runs: number): Promise<Results> {
-  const source = await site.unmanaged({ nodes: 1, settings: { wal_level: 'logical' } });
+  const source = await site.unmanaged({
+    nodes: 1,
+    settings: { wal_level: 'logical', synchronous_commit: 'local' },
+  });
   const publisher = source.node('n1').server;
   const [gated, base] = [await gatedCluster(site), await site.managed({ gate: false })];
   for (const server of [publisher, gated.node('n1').server, base.node('n1').server])
@@ -59,7 +62,7 @@ async function backlogRate(publisher: TestServer, side: Side): Promise<number> {
     'insert into feed values (0) returning pg_current_wal_insert_lsn() as lsn',
   );
   await server.query('alter subscription feed enable');
-  await untilRow(server, 'select from feed limit 1');
+  await untilRow(server, 'select from public.feed limit 1');
   const started = performance.now();
   await untilRow(
     publisher,
