@@ -56,7 +56,7 @@ function losesMasterAfterMove(stage: Stage, desiredSync = 'ANY 1 (n1, n2, n3)'):
 
 const noReplicasNeeded = one(
   'core/replication/master-sync.js',
-  "getRows.length < majorityOf(others)",
+  'getRows.length < majorityOf(others)',
   'false',
 );
 
