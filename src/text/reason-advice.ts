@@ -188,7 +188,7 @@ export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   ],
   'fencing-command-failed': [
     'Your `fencing_command` failed, so this standby is not promoted.',
-    'Fix the command. The worker keeps retrying it.',
+    'Fix the command. The worker keeps retrying it, except [with two nodes](two-nodes.md#make-that-failover-automatic).',
   ],
   'command-done': ['One of your hook commands ran successfully.', null],
   'command-failed': [

@@ -9,7 +9,8 @@ import { formatLsn } from '../formats/lsn.js';
 import { ballotText, type Origin } from '../history/ballot.js';
 import { unfinishedOf } from '../history/ranking.js';
 import { mayStartFencing } from '../lease/fencing-window.js';
-import { hasLease, heldVoters, neededVotes } from '../lease/lease.js';
+import { hasLease, heldVoters, isForced, neededVotes } from '../lease/lease.js';
+import { areTwoNodes } from '../lease/two-nodes.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { wasHeldAt } from '../links/renewal.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
@@ -279,6 +280,8 @@ export function ingestPromotion(
     e.hookAsked
   ) {
     if (event.ok && (e.fencedBy === null || k.now < e.fencedBy)) return enterPhase(k, e, 'promote');
+    // The power switch may have died with the host, and the operator has given that host up.
+    if (isForced(k) && areTwoNodes(k.forced?.before.voters ?? [])) return enterPhase(k, e, 'promote');
     const detail = event.ok ? 'it ended so late that the master may have committed alone' : event.detail;
     note(k, turn, 'fencing-command-failed', { detail });
     return abandon(k, turn, e, Math.max(5000, k.settings.keepaliveTimeMs), 'fencing_command failed');

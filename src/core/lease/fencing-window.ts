@@ -60,15 +60,15 @@ function isSettledPair(registry: Registry): boolean {
   return isPair(registry) && voters.every((voter) => nodes.some((node) => isSameVoter(node, voter)));
 }
 
-/** How long this master must show the commit hold before it records that it goes on alone; 0 = not at all. */
-export function fencingWaitMs(k: Keeper): number {
-  if (k.registry === null || !areTwoNodes(votersOf(k)) || isDegraded(k.registry)) return 0;
+/** Until when the standby may fence this master, if its window was closed at `since`. */
+export function fencingEndsAt(k: Keeper, since: number): number {
+  if (k.registry === null || !areTwoNodes(votersOf(k)) || isDegraded(k.registry)) return since;
   const standby = votersOf(k).find(({ name }) => name !== k.settings.name)?.name ?? '';
   const isOut = (registry: Registry | null | undefined): boolean =>
     !!registry && (isInMaintenance(registry, standby) || !isSettledPair(registry));
   // A standby that knows that it may not stand runs no command.
-  if ([ownLink(k), linkOf(k, standby)].every((link) => isOut(link?.observation?.registry))) return 0;
-  return Math.max(k.settings.fencingWaitMs ?? 0, k.formerFencingWaitEndsAt - k.now, 0);
+  if ([ownLink(k), linkOf(k, standby)].every((link) => isOut(link?.observation?.registry))) return since;
+  return Math.max(since + (k.settings.fencingWaitMs ?? 0), k.formerFencingWaitEndsAt);
 }
 
 /**
@@ -76,7 +76,7 @@ export function fencingWaitMs(k: Keeper): number {
  * the master would come back beside it. The change closes the standby's window as the commit hold does.
  */
 export function awaitsFencingBeforeChange(k: Keeper, turn: Turn, m: Master): boolean {
-  const waitMs = k.registry === null || isSettledPair(k.registry) ? 0 : fencingWaitMs(k);
-  m.pairChangedAt = waitMs === 0 ? null : (m.pairChangedAt ?? k.now);
-  return m.pairChangedAt !== null && !due(k, turn, m.pairChangedAt + waitMs);
+  const isChanging = k.registry !== null && areTwoNodes(k.registry.voters) && !isSettledPair(k.registry);
+  m.pairChangedAt = isChanging ? (m.pairChangedAt ?? k.now) : null;
+  return m.pairChangedAt !== null && !due(k, turn, fencingEndsAt(k, m.pairChangedAt));
 }

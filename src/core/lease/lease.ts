@@ -105,6 +105,7 @@ export function hasLease(k: Keeper): boolean {
  * An answer that is still in flight renews nothing, because its command was sent before the suspension.
  */
 export function expireVotes(k: Keeper): void {
+  k.fencingWindow = null;
   for (const link of k.links.values()) {
     if (link.vote !== null) link.vote.renewedAt = Number.NEGATIVE_INFINITY;
     if (link.busy !== null) link.busy = { ...link.busy, sentAt: Number.NEGATIVE_INFINITY };

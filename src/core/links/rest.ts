@@ -38,6 +38,8 @@ function isQuiet(k: Keeper): boolean {
       : role.kind === 'standby' && role.suspicion === null && k.stall === null;
   if (!isSettled || isStarved(k) || pauseOf(registry) !== null || openRequest(registry) !== null)
     return false;
+  // Only a poll moves the window in which the standby of two nodes may fence its master.
+  if (k.settings.fencingWaitMs !== undefined && registry?.voters.length === 2) return false;
   const shown = master?.observation;
   if (shown?.gate?.permit?.state !== 'ready' || shown.names === holdNames || shown.oldestCommit) return false;
   for (const link of k.links.values()) if (!isLinkQuiet(k, link, link === master)) return false;

@@ -4,7 +4,7 @@
  */
 
 import type { Lsn } from '../formats/lsn.js';
-import { fencingWaitMs } from '../lease/fencing-window.js';
+import { fencingEndsAt } from '../lease/fencing-window.js';
 import { writeToWitnesses } from '../lease/witness.js';
 import { observe, ownLink } from '../links/links.js';
 import { unanswered } from '../links/local-cluster-state.js';
@@ -54,12 +54,12 @@ export function startSyncChange(k: Keeper, turn: Turn, master: Master, step: Syn
 }
 
 function mustAwaitFencing(k: Keeper, { needed, wished }: SyncState): boolean {
-  return needed === 0 && wished > 0 && fencingWaitMs(k) > 0;
+  return needed === 0 && wished > 0 && fencingEndsAt(k, k.now) > k.now;
 }
 
 /** Gives the standby its time to power this host off. */
 function awaitFencing(k: Keeper, turn: Turn, change: SyncChange): void {
-  if (!due(k, turn, change.since + fencingWaitMs(k))) return;
+  if (!due(k, turn, fencingEndsAt(k, change.since))) return;
   change.since = k.now;
   enter(change, change.path === 'under-hold' ? 'prove' : 'write');
   wake(k, turn, k.now);
@@ -204,7 +204,7 @@ export function ingestSyncChange(k: Keeper, turn: Turn, master: Master, arrived:
     enter(change, waits ? 'await-fencing' : 'prove');
     if (!waits) return;
     change.since = k.now;
-    note(k, turn, 'awaits-fencing', { waitMs: Math.round(fencingWaitMs(k)) });
+    note(k, turn, 'awaits-fencing', { waitMs: Math.round(fencingEndsAt(k, k.now) - k.now) });
   } else if (change.phase === 'prove' && answer.kind === 'proven') {
     if (answer.proven) {
       change.since = k.now;

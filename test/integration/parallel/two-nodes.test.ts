@@ -147,6 +147,7 @@ describe('two nodes with a fencing_command', { concurrency: false }, () => {
     assert.ok(!reasonsOf(next, wall).includes('promoting'));
     assert.equal(await inRecovery(next), true);
     assert.equal(two.writer.firstSince(since, old.name), null, 'no node accepted a write');
+    writeFileSync(file('broken'), '');
     const command = /run: pgkeeper (.*)$/.exec(msg)?.[1]?.split(' ') ?? [];
     const forced = await pgkeeper([...command, '--yes', '-d', next.server.conninfo()]);
     assert.equal(forced.code, 0, forced.out + forced.err);

@@ -212,7 +212,7 @@ export const twoNodes: readonly Scenario[] = [
     without: without(
       'the master waits for fencing',
       'replication/sync-change',
-      'fencingWaitMs(k) > 0',
+      'fencingEndsAt(k, k.now) > k.now',
       'false',
     ),
   },
@@ -261,6 +261,22 @@ export const twoNodes: readonly Scenario[] = [
       write(stage, 60_000);
       stage.expect('n1 is still master', stage.isMaster('n1'));
       stage.expectNotDecided('command-failed', 'n1');
+    },
+  },
+  {
+    name: 'I40 a forced failover goes on although the power switch is dead',
+    why: 'the switch often loses its power together with the host',
+    setting: fenced,
+    script(stage) {
+      stage.host('n2').hookWorks = false;
+      stage.powerOff('n1');
+      stage.untilDecided('n2', 'no-tie-break');
+      stage.server('n2').failoverRequest = true;
+      stage.until('n2 takes writes', () => stage.decisions('master-ready', 'n2').length > 0);
+      stage.server('n2').failoverRequest = null;
+      stage.writeThrough('n2');
+      stage.boot('n1');
+      changeNodes(stage, (nodes) => [...nodes, stage.cluster.nodeEntry('n1', 9)], 'n2');
     },
   },
   {
