@@ -35,6 +35,10 @@ test('fresh seeds end without a violation', (context) => {
   assertNoViolation(Array.from({ length: freshSeeds }, (_, i) => first + i));
 });
 
+test('a promoted server that waits for a majority notices a RESET of its commit hold', () => {
+  assertNoViolation([701727274]);
+});
+
 // docs/internals/testing.md describes these. A change of the model gives a seed other faults.
 for (const [seed, todo] of [
   [595281571, 'a known gap: a needed member of R lacks WAL that every other node has removed'],

@@ -51,6 +51,7 @@ const newSetTimeoutMs = 2000;
  * member joins R later, when it shows the promotion too.
  */
 const unprovenTimeoutMs = 200;
+const holdPollMs = 1000;
 /** How long the votes stay free. A node that has to be rewound tries for its local vote every 250 ms. */
 const leaveMs = 600;
 
@@ -325,6 +326,8 @@ function rewrite(k: Keeper, turn: Turn, e: Election, sync: SyncState): boolean {
  */
 function isHoldProven(k: Keeper, turn: Turn, e: Election): boolean {
   if (e.holdProven) return true;
+  // An ALTER SYSTEM RESET may have removed the hold since the last poll, and no proof would then succeed.
+  observe(k, turn, ownLink(k), holdPollMs);
   send(
     k,
     turn,
