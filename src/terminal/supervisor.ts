@@ -28,7 +28,7 @@ const lackedFlags =
   `accept-losses async backup before-xid clone-command cluster dbname delay dry-run force from from-patroni json
   no-password no-service password replica replication-host restart target-lsn target-name target-timeline timeout
   upstream username witness node-only pooler repository reuse-repository s3-ca-file s3-endpoint s3-region s3-uri-style
-  secrets-file`.split(/\s+/);
+  secrets-file accept-other-collation`.split(/\s+/);
 
 /** Leaves out the hints that the user of `run` cannot follow. A hint that gives a whole command stays. */
 export function hintsForRun(hints: readonly string[]): readonly string[] {

@@ -149,11 +149,16 @@ function durabilityLines({ commits }: Explanation): readonly string[] {
       ];
 }
 
-function commitsText({ commits, master }: Explanation): string {
+function commitsText({ commits, master, master_alive: isAlive, votes }: Explanation): string {
   const { sync, members, needed, must_be_present: must } = commits;
   if (sync === 'off')
     return 'synchronous replication is off, so commits that only the master has would be lost';
   if (sync === 'degraded')
     return `synchronous replication is degraded: until a synchronous standby is back, only ${master ?? 'the last master'} has all of them`;
-  return `every commit is on at least ${needed} of ${members.join(', ')}. Of these nodes: ${must} needed`;
+  // The master of two nodes needs no vote of the standby to go on alone.
+  const unless =
+    !isAlive && votes.reachable < votes.needed && votes.voters === 2
+      ? `, unless ${master} has gone on alone, which cannot be known here`
+      : '';
+  return `every commit is on at least ${needed} of ${members.join(', ')}${unless}. Of these nodes: ${must} needed`;
 }

@@ -94,8 +94,10 @@ function recordOfRunning({ fromFiles }: Running, nodeName: string): LineRecord {
 /** Null if nothing is lost, and the next start keeps the gate. */
 export function lostLinesOf({ running, files, record }: ServerLines, nodeName: string): LostLines | null {
   const { configFile, dataDirectory, isGateLoaded, fromFiles, onCommandLine } = running;
+  // A line that is overridden still shows that the gate was meant, after the restart that has unloaded it.
+  const isMeant = files.entries.some(({ name, value }) => name === preloadSetting && loadsGate(value));
   const losesGate =
-    isGateLoaded &&
+    (isGateLoaded || isMeant) &&
     !onCommandLine.includes(preloadSetting) &&
     !loadsGate(lastValue(files.entries, preloadSetting) ?? '') &&
     parseBoolean(lastValue(files.entries, gateSetting) ?? 'on') !== false;

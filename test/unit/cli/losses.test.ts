@@ -170,6 +170,8 @@ test('a subscription is safe once every node has the commit gate of this release
   };
   assert.equal(lossesWith(7), '');
   for (const version of [6, null]) assert.match(lossesWith(version), /older than 0\.10\.0 on n3:/);
+  const levels = lossFindings(factsOf({}, { subscriptions })).map(({ level }) => level);
+  assert.ok(levels.includes('problem'), 'check fails while a node lacks the gate');
 });
 
 test('a target that lacks an extension, a library, archiving or the same collation is named', () => {

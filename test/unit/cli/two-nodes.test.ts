@@ -61,12 +61,13 @@ test('a fencing_command ends the warning only if both workers have one', () => {
 });
 
 test("after the loss of the master's host, status and explain give the command", () => {
-  const command = /start the host of n1, .*pgkeeper failover n2 --accept-data-loss/;
+  const command = /start the host of n1 and its worker, .*pgkeeper failover n2 --accept-data-loss/;
   assert.match(statusOf(pairOf(hostLost)).warnings.join('\n'), command);
   const forecast = explained(pairOf(hostLost));
   assert.deepEqual([forecast.would_promote, forecast.votes.needed], [null, 2]);
   assert.match(forecast.blocked_by.join(), /n2 cannot tell a lost host from a failed network/);
   assert.match(forecast.way_out ?? '', command);
+  assert.match(explainLines(forecast).join(' ').replaceAll(/\s+/g, ' '), /unless n1 has gone on alone/);
 });
 
 test('that failover needs consent, and says what it can lose', () => {
@@ -95,7 +96,7 @@ test('a rebooted master comes back alone only if it had gone on alone', () => {
   assert.equal(predicted(pairOf(rebooted), 'n1').needs_acceptance, true);
   assert.match(
     explained(pairOf(rebooted)).way_out ?? '',
-    /start the host of n2, .*failover n1 --accept-data-loss/,
+    /start the host of n2 and its worker, .*failover n1 --accept-data-loss/,
   );
 });
 

@@ -161,3 +161,14 @@ test('a secret from outside the data directory stays out of the record, and its 
   const lost = lostLinesOf({ running, files: outside(''), record }, 'n1') ?? assert.fail();
   assert.ok(linesToPutBack(lost).includes('# pg_keeper.fencing_command: set your value again'));
 });
+
+test('a line that overrides the gate stays a problem after the restart, until the gate is turned off', () => {
+  const levelsWith = (auto: string) => {
+    const files = filesOf(own + block, { 'postgresql.auto.conf': auto });
+    const lost = lostLinesOf({ running: { ...running, isGateLoaded: false }, files, record: first }, 'n1');
+    return lostLinesFindings('n1', lost, 'check').map(({ level }) => level);
+  };
+  const without = "shared_preload_libraries = 'pg_stat_statements'\n";
+  assert.deepEqual(levelsWith(without), ['problem']);
+  assert.deepEqual(levelsWith(`${without}pg_keeper.gate = off\n`), []);
+});

@@ -10,9 +10,11 @@ import {
   heldByMaster,
   masterOf,
   nodeOf,
+  settingsOfNode,
   workerStateOf,
 } from '../../polls/cluster-poll.js';
 import { usesTieBreak, votesToElect } from '../../polls/quorum.js';
+import type { Answered } from '../../polls/server-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
@@ -38,7 +40,7 @@ export function awaitsOperator(cluster: ClusterPoll): string | null {
 
 export function lostHostFix({ registry }: ClusterPoll, left: string): string {
   const other = registry.voters.find(({ name }) => name !== left)?.name;
-  return `start the host of ${other}, or repair the network; if that host is down for good, run: pgkeeper failover ${shellWord(left)} --accept-data-loss`;
+  return `start the host of ${other} and its worker, or repair the network; if that host is down for good, run: pgkeeper failover ${shellWord(left)} --accept-data-loss`;
 }
 
 function lostServersFix(cluster: ClusterPoll, name: string, options: string): string {
@@ -67,6 +69,15 @@ function maintenanceFix(cluster: ClusterPoll, waitsForLost: boolean): string | n
   return `${name} is in maintenance; if nobody works on its server: pgkeeper failover ${name} --despite-maintenance`;
 }
 
+/** The stream from a host that has lost power shows as streaming until wal_receiver_timeout. */
+function hasLiveStream(poll: Answered, name: string): boolean {
+  const { walReceiver } = poll.observation;
+  const { settings } = settingsOfNode(poll, name);
+  const failoverMs =
+    settings === null ? Number.POSITIVE_INFINITY : settings.keepaliveTimeMs * settings.keepaliveCount;
+  return walReceiver?.status === 'streaming' && (walReceiver.lastMessageAgeMs ?? 0) < failoverMs;
+}
+
 /** Says that the master may still run, with any sign that it does. Null if its server answers. */
 export function silentMasterWarning(cluster: ClusterPoll): string | null {
   const { master } = cluster.registry;
@@ -77,9 +88,9 @@ export function silentMasterWarning(cluster: ClusterPoll): string | null {
       ? ['its server refuses this login']
       : []),
     ...[...heldByMaster(cluster)].map((name) => `it holds the vote of ${name}`),
-    ...answeringNodes(cluster).flatMap(({ voter, poll: { observation } }) =>
-      observation.walReceiver?.status === 'streaming' &&
-      formatHostPort(observation.primaryConninfo) ===
+    ...answeringNodes(cluster).flatMap(({ voter, poll }) =>
+      hasLiveStream(poll, voter.name) &&
+      formatHostPort(poll.observation.primaryConninfo) ===
         formatHostPort(replicationConninfo(nodeOf(cluster, master)?.voter ?? voter))
         ? `${voter.name} still has a stream from it`
         : [],

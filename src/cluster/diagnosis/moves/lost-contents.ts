@@ -68,10 +68,15 @@ export function commitLosses({ subscriptions, overrides }: Contents, cluster: Cl
         ]
       : ['synchronous replication is off', 'turn synchronous replication on (docs/durability.md)'];
     const text = `the subscription ${name} of database "${database}" can lose rows in a failover, because ${cause}: the master confirms rows that no standby has, and the publisher does not send them again`;
-    return [lossOf(lostSubscribed, null, { text, fix })];
+    const loss = lossOf(lostSubscribed, null, { text, fix });
+    return [isSync && !isGateTurnedOff(cluster) ? { ...loss, level: 'problem' as const } : loss];
   });
   // Without synchronous replication, no commit waits for a standby anyway.
   return [...subscribed, ...(isSync ? overrides.flatMap(overrideLosses) : [])];
+}
+
+function isGateTurnedOff({ nodes }: ClusterPoll): boolean {
+  return nodes.some((node) => answered(node)?.observation.gate?.state === 'off');
 }
 
 /** From version 7 on, the commit gate holds a subscription's confirmations back. Any node may become master. */
