@@ -42,9 +42,8 @@ describe('strict mode with two nodes', { concurrency: false }, () => {
       'pg_keeper.sync_mode': 'strict',
       'pg_keeper.startup_grace': '3s',
       max_connections: '150',
-      // With these, the standby replaces a master whose worker has died too.
-      'pg_keeper.fencing_command': 'true',
-      'pg_keeper.command_timeout': '5s',
+      // The standby must replace a master whose worker has died too, so that no node restarts the old master.
+      'pg_keeper.quorum': 'survivor',
     };
     two = await FailoverCluster.create({ nodes: 2, syncNames: 'ANY 1 (n1, n2)', settings });
   });

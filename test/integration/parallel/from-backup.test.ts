@@ -99,7 +99,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     await succeeds(cluster.run(n1, 'restart', 'n2'));
     await untilSynchronous(n1);
     await n1.query('insert into t values (2)');
-    await n1.switchOff();
+    await n1.crash();
     await until(
       'n2 takes writes',
       () =>
@@ -109,8 +109,6 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
         ),
       30_000,
     );
-    await n1.boot();
-    n1.startWorker();
     await untilSynchronous(n2);
     for (const { name } of [n1, n2]) await succeeds(cluster.run(n2, 'zone', name, `dc-${name}`));
     await succeeds(cluster.run(n2, 'set', 'pg_keeper.zone_mode=strict'));

@@ -4,6 +4,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { removeStaleLocks } from '../../../src/process/start-traces.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
@@ -26,6 +27,8 @@ async function inRecovery(node: TestNode): Promise<boolean | undefined> {
 }
 
 async function bringBack(node: TestNode): Promise<void> {
+  // The killed postmaster may still be a zombie, which no real boot has.
+  removeStaleLocks(node.server.dataDirectory);
   await node.server.start();
   node.worker.start();
 }
@@ -68,6 +71,9 @@ describe('two nodes with a fencing_command', { concurrency: false }, () => {
       await two.untilAllVote(master.name);
       const [wall, since] = [Date.now(), performance.now()];
       await losePower(standby);
+      await master.worker.untilDecision('awaits-fencing', wall);
+      const status = await pgkeeper(['status', '-d', master.server.conninfo()]);
+      assert.match(status.out.replaceAll(/\s+/g, ' '), /may be running its fencing_command/);
       await master.worker.untilDecision('went-async', wall);
       // T counts from the last answered poll, which can be one heartbeat before the loss.
       assert.ok(

@@ -1,6 +1,7 @@
 /** Why commits wait on the master, and how to make a majority stream from it again. Pure. */
 
 import { needsRewindOrCopy } from '../../../core/history/ranking.js';
+import { areTwoNodes } from '../../../core/lease/two-nodes.js';
 import { holdNames, isOnThisHistory, type Observation } from '../../../core/model/types.js';
 import { areCommitsInTwoZones, isInOtherZone, zoneOf } from '../../../core/model/zones.js';
 import { resolveDesiredSync } from '../../../core/replication/sync-plan.js';
@@ -20,7 +21,7 @@ import { replayObstacles } from '../forecast/obstacles.js';
 
 /** One entry for each known cause, or one for an unknown cause. Empty while commits are not held. */
 export function heldCommitsOf(cluster: ClusterPoll): readonly Advice[] {
-  const strict = strictWaitOf(cluster) ?? degradeWaitOf(cluster);
+  const strict = strictWaitOf(cluster) ?? degradeWaitOf(cluster) ?? fencingWaitOf(cluster);
   if (strict !== null) return [strict];
   if (!holdsCommits(cluster)) return [];
   const { master } = cluster.registry;
@@ -179,5 +180,17 @@ function degradeWaitOf(cluster: ClusterPoll): Advice | null {
   return {
     text: `commits on ${master} wait: it can go on without a synchronous standby only when a majority has stored that change`,
     fix: 'restore replication to a standby',
+  };
+}
+
+/** The master of two nodes gives a lost standby time to power it off (core/lease/fencing-window.ts). */
+function fencingWaitOf(cluster: ClusterPoll): Advice | null {
+  const { master, voters, syncNeeded } = cluster.registry;
+  const waitMs = answerOf(cluster, master)?.workerSettings?.fencingWaitMs;
+  if (waitMs === undefined || !areTwoNodes(voters) || syncNeeded === 0 || !holdsCommits(cluster)) return null;
+  if (workerStateOf(cluster, master ?? '')?.role !== 'master') return null;
+  return {
+    text: `commits on ${master} wait: its standby is lost, and may be running its fencing_command`,
+    fix: `bring the standby back, or wait: ${master} goes on alone within ${waitMs / 1000} s`,
   };
 }
