@@ -78,7 +78,10 @@ export async function untilSynchronous(master: SetupHost): Promise<void> {
   );
 }
 
-/** Switches the master off after a write that its standby lacks, so that it needs a rewind. */
+/** Options of `init` with which one of two nodes replaces a lost host. A forced failover would remove that host. */
+export const survivorTakesOver = ['--set', 'pg_keeper.quorum=survivor'] as const;
+
+/** Switches the master off after a write that its standby lacks, so that it needs a rewind. See `survivorTakesOver`. */
 export async function failOver(cluster: LoopbackCluster, old: SetupHost, next: SetupHost): Promise<void> {
   const isReady = (): boolean =>
     old.workerLog.includes(`next master is ${next.name}`) && !existsSync(join(next.data, 'pgkeeper.stale'));

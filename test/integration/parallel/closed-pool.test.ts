@@ -19,8 +19,8 @@ import { whyMissing } from '../../support/shipped-config.js';
 const released = ReleasedProgram.build('0.8.0');
 after(() => released?.end());
 
-/** Both pools are on the host of n2. */
-const hosts: Readonly<Record<string, string>> = { n1: '127.0.0.2', n2: '127.0.0.1' };
+/** Both pools are on the host of n2. Without n3's vote, the old worker of n1 could not hand over to a newer one. */
+const hosts: Readonly<Record<string, string>> = { n1: '127.0.0.2', n2: '127.0.0.1', n3: '127.0.0.3' };
 
 describe('a closed pool in a cluster', {
   concurrency: false,
@@ -32,7 +32,7 @@ describe('a closed pool in a cluster', {
   const settingsOf: Record<string, Record<string, string>> = {};
   const ports: Record<string, number> = {};
   const cluster = new InstalledCluster({
-    nodes: 2,
+    nodes: 3,
     installation,
     program: old,
     settingsOf,

@@ -106,7 +106,8 @@ test('pgkeeper takes over from Patroni 4 without a restart, and then survives a 
       assert.equal(await killed.ended, null, killed.out());
       await patroni.setUp(server, words);
     }
-    assert.deepEqual(await leader.query('select pause from pgkeeper.cluster_plan'), [{ pause: 'on' }]);
+    // Only a move with synchronous_mode pauses failover between the joins.
+    assert.deepEqual(await leader.query('select pause from pgkeeper.cluster_plan'), [{ pause: 'off' }]);
     const last = JSON.parse((await patroni.setUp(third, move(third, '--json'))).out);
     assert.deepEqual([last.remaining, last.paused, last.lost], [[], false, []]);
     for (const server of [leader, third])

@@ -96,7 +96,14 @@ async function interrupt(cluster: InstalledCluster, master: TestNode, password: 
 describe('the master is lost', { concurrency: true }, () => {
   for (const nodes of [2, 3])
     describe(`of ${nodes} nodes`, { concurrency: false }, () => {
-      const cluster = new InstalledCluster({ nodes, installation, program, syncNames: 'ANY 1 (*)' });
+      const cluster = new InstalledCluster({
+        nodes,
+        installation,
+        program,
+        syncNames: 'ANY 1 (*)',
+        // The lost host must return with its old data, and a forced failover would remove it.
+        settings: nodes === 2 ? { 'pg_keeper.quorum': 'survivor' } : {},
+      });
       let writer: Writer;
 
       before(async () => {

@@ -27,6 +27,8 @@ function loseMasterAtEachStep(nodes: number) {
     installation: programs.installation,
     program,
     syncNames: 'ANY 1 (*)',
+    // By default, one of two nodes never replaces a lost host. That would hide a stale mark that has no effect.
+    settings: nodes === 2 ? { 'pg_keeper.quorum': 'survivor' } : {},
   });
   let writer: Writer;
 

@@ -18,6 +18,7 @@ import {
   rebuild,
   removeCopy,
   restore,
+  survivorTakesOver,
   untilSynchronous,
 } from '../../support/restore-copy.js';
 import { installation, SetupHost, setupFolder } from '../../support/setup-host.js';
@@ -174,7 +175,8 @@ test('a copy inside a small mount point gives way to its node', async (context) 
     archive_mode: 'on',
     archive_command: `cp %p ${freshFolder(folder, 'archive')}/%f`,
   };
-  await succeeds(cluster.init(...Object.entries(settings).flatMap((one) => ['--set', one.join('=')])));
+  const given = Object.entries(settings).flatMap((one) => ['--set', one.join('=')]);
+  await succeeds(cluster.init(...given, ...survivorTakesOver));
   n1.startWorker();
   const backUp = (): Promise<void> =>
     shell(

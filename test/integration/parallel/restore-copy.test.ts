@@ -22,6 +22,7 @@ import {
   rebuild,
   removeCopy,
   restore,
+  survivorTakesOver,
   untilSynchronous,
 } from '../../support/restore-copy.js';
 import { SetupHost } from '../../support/setup-host.js';
@@ -56,9 +57,8 @@ describe('restore open', { concurrency: false, skip: whyNoPgBackRest() }, () => 
 
   cluster.step('a missing backup is an error', async () => {
     const push = `archive_command=${backups.tool} --pg1-path="$PWD" archive-push %p`;
-    await succeeds(
-      cluster.init('--set', 'archive_mode=on', '--set', push, '--set', 'max_prepared_transactions=2'),
-    );
+    const settings = ['archive_mode=on', push, 'max_prepared_transactions=2'];
+    await succeeds(cluster.init(...settings.flatMap((one) => ['--set', one]), ...survivorTakesOver));
     n1.startWorker();
     await backups.on(n1, 'stanza-create');
     await succeeds(cluster.join(n2));

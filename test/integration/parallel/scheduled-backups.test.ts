@@ -184,6 +184,8 @@ describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, (
       await n2.switchOff();
       await soon('pgBackRest has ended without a worker', () => toolPids().length === 0);
       rmSync(hold);
+      await soon('n1 waits for an operator', () => n1.workerLog.includes('no-tie-break'));
+      await succeeds(cluster.run(n1, 'failover', 'n1', '--accept-data-loss', '--yes'));
       master = n1;
       await untilLast('n2 full interrupted');
       // It is the second interruption in a row, so the wait has doubled.
