@@ -56,8 +56,8 @@ export const twoNodes: readonly Scenario[] = [
     without: without(
       'a standby needs a hand-over',
       'lease/tie-break',
-      'isHandedOver(k) || mayStart',
-      'true || mayStart',
+      '.includes(handOverName(registry)) === true',
+      ' !== undefined',
     ),
   },
   {

@@ -48,7 +48,7 @@ export const forcedFailovers: readonly Scenario[] = [
   {
     name: 'I6 two operators accept data loss at once, on the two nodes that are left',
     why: 'each node may count both voters, and a majority of two is two whatever quorum is set to',
-    setting: { nodes: 5, names: '' },
+    setting: { nodes: 5, names: '', settings: { quorum: 'survivor' } },
     script(stage) {
       const left = ['n4', 'n5'];
       stage.powerOff('n1', 'n2', 'n3');
