@@ -20,7 +20,7 @@ const shareNeededToStart = 1 / 3;
 
 export function ingestFencingWindow(k: Keeper, { voter, sentAt, answer }: Arrived): void {
   if (voter !== k.registry?.master || answer.kind !== 'observed') return;
-  const { registry, inRecovery, names, fencingWaitMs = 0, isRemembered } = answer.observation;
+  const { registry, inRecovery, names, fencingWaitMs, isRemembered } = answer.observation;
   const waits =
     registry?.master === voter &&
     isSettledPair(registry) &&
@@ -28,13 +28,14 @@ export function ingestFencingWindow(k: Keeper, { voter, sentAt, answer }: Arrive
     !inRecovery &&
     !isRemembered &&
     names !== holdNames;
-  k.fencingWindow = waits
-    ? {
-        epoch: registry.epoch,
-        startBy: sentAt + (1 - shareNeededToStart) * fencingWaitMs,
-        until: sentAt + trustedShare * fencingWaitMs,
-      }
-    : null;
+  if (!waits) k.fencingWindow = null;
+  // A host's worker may die just before its server. The window that this worker has promised then still holds.
+  else if (fencingWaitMs !== undefined)
+    k.fencingWindow = {
+      epoch: registry.epoch,
+      startBy: sentAt + (1 - shareNeededToStart) * fencingWaitMs,
+      until: sentAt + trustedShare * fencingWaitMs,
+    };
 }
 
 /** A higher ballot on the local server shows that the master has had both votes since, and then need not wait. */

@@ -54,7 +54,14 @@ describe('an existing replication cluster on Debian', { concurrency: false, skip
 
   /** The starting point: a master and two streaming standbys, without pgkeeper. */
   before(async () => {
-    cluster = new TestCluster(withDefaultGate({ installation, program, nodes: 3, syncNames }));
+    // The worker adds these to a postgresql.conf that lacks them.
+    const settings = {
+      tcp_keepalives_idle: '10',
+      tcp_keepalives_interval: '3',
+      tcp_keepalives_count: '3',
+      client_connection_check_interval: '1s',
+    };
+    cluster = new TestCluster(withDefaultGate({ installation, program, nodes: 3, syncNames, settings }));
     debian = new DebianLayout(cluster.folder, installation);
     const { server: first } = await cluster.addServer('n1');
     await first.initialise();

@@ -199,6 +199,19 @@ export const twoNodes: readonly Scenario[] = [
     },
   },
   {
+    name: 'I40 the standby fences a host whose worker died before its server',
+    why: 'the last poll of that server shows no wait, because the worker publishes it',
+    setting: fenced,
+    script(stage) {
+      withPowerSwitches(stage);
+      stage.host('n1').killWorker();
+      stage.run(5000);
+      stage.powerOff('n1');
+      stage.untilMaster('n2', 30_000);
+      stage.boot('n1');
+    },
+  },
+  {
     name: 'I40 the master waits for a slow power switch',
     why: 'its commits would be lost with it',
     setting: fenced,
