@@ -7,6 +7,7 @@ import { fileBehind, hasCode, type Ids } from '../../process/files/access.js';
 import { makeFolder, moveEntry, replaceFile } from '../../process/files/durable.js';
 import { readUsersFile } from '../../process/files/user-rights.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
+import { refused } from '../../terminal/exit-codes.js';
 import type { Reference } from '../../text/authentication-lines.js';
 import { backupEnding } from '../host/marked-block.js';
 
@@ -15,6 +16,8 @@ export function pathWithin(folder: string, path: string): string | null {
   const inner = relative(folder, path);
   return /^\.\.(\/|$)/.test(inner) ? null : inner;
 }
+
+const isFileName = (name: unknown): boolean => typeof name === 'string' && !/^\.{0,2}$|\//.test(name);
 
 const contentSql = `select case when isdir and $2 then array(select pg_ls_dir($1, true, false)) end as names,
   case when not isdir and not $2 then pg_read_binary_file($1) end as bytes from pg_stat_file($1, true)`;
@@ -30,6 +33,12 @@ export async function contentOnMaster(
       isFolder,
     ]);
     const { names = null, bytes = null } = rows[0] ?? {};
+    // A superuser of the master can replace pg_ls_dir.
+    const odd = names?.find((name) => !isFileName(name));
+    if (odd !== undefined)
+      throw refused(`the master lists ${JSON.stringify(odd)} in ${path}, which is not the name of a file`, [
+        'PostgreSQL never does that. Find out who has changed the function pg_ls_dir on the master.',
+      ]);
     if (names !== null) return { kind: 'folder', names: names.sort() };
     return bytes === null ? { kind: 'missing' } : { kind: 'file', text: textOfBytes(bytes) };
   } catch (error) {

@@ -253,6 +253,11 @@ async function decide(
     },
     'this join',
   );
+  const contents = new Map([...ready.protection.contents, ...ready.rules.contents]);
+  for (const [path, content] of contents) {
+    const isCopied = copies && pathWithin(dataDirectory, path) !== null;
+    if (!isCopied && !hasContent(path, content)) refuseForeignFile(path, owner.uid);
+  }
   const taken = { ...shared, ...ready.protection.settings };
   const gate = gateOf(situation, ready.binDirectory, { ...taken, ...own });
   const needsRestart = !copies && runs && !isListening;
@@ -269,7 +274,7 @@ async function decide(
   const services = options.service ? await planServices(files, owner, options) : null;
   return {
     ...{ source, origin, target, owner, copies, passfile, conninfo, replica, taken, configFile, ruleFiles },
-    files: new Map([...ready.protection.contents, ...ready.rules.contents]),
+    files: contents,
     notes: [
       ...notes,
       ...(inherited?.notes ?? []),
@@ -497,9 +502,5 @@ async function planRules({ source, target, copies, owner }: Situation, here: Rul
   } = copies && target.configFile === null
     ? placed
     : withLostEntries(withOwnLines(placed, here.hba_file, copies ? null : source.role), here.hba_file);
-  for (const [path, content] of contents) {
-    const isCopied = copies && pathWithin(target.dataDirectory, path) !== null;
-    if (!isCopied && !hasContent(path, content)) refuseForeignFile(path, owner.uid);
-  }
   return { contents, lostLines, notes: [...master.notes, ...notes] };
 }

@@ -272,6 +272,35 @@ describe('commands as root', { concurrency: false, skip }, () => {
     assertUntouched(file);
   });
 
+  test("join writes no file of the master's choosing into a folder of root's", async () => {
+    const file = ofRoot('chosen');
+    ofOwner('n1/revoked', null);
+    ofOwner('n1/server.crt', 'marker');
+    ofOwner('n1/server.key', 'marker');
+    await host.query(`alter function pg_ls_dir(text, boolean, boolean) rename to real_ls_dir;
+      create function pg_catalog.pg_ls_dir(text, boolean, boolean) returns setof text
+        language sql as $$ values ('../../chosen/marker') $$`);
+    writeFileSync(join(dirname(file), 'marker'), 'marker', { mode: 0o644 });
+    chmodSync(dirname(file), 0o755);
+    // The new node lies one level deeper, so that the name leads elsewhere than on the master.
+    const target = join(ofOwner('deeper', null), 'chosen');
+    mkdirSync(target, { mode: 0o700 });
+    const args = [
+      ...['join', '-D', join(folder, 'deeper/n2'), '--name', 'n2', '--no-service', '--set', 'ssl=on'],
+      ...['--from', `host=127.0.0.1 port=${port}`, '--password-file', join(folder, 'pgpass')],
+      ...['--port', String(await freePort('127.0.0.1')), '--bin-directory', installation.binDirectory],
+    ];
+    await host.query("alter system set ssl_crl_dir = 'revoked'");
+    try {
+      assert.match(await ends(args, 4), /lists "\.\.\/\.\.\/chosen\/marker" .* not the name of a file/);
+      assert.deepEqual([readdirSync(target), existsSync(join(folder, 'deeper/n2'))], [[], false]);
+    } finally {
+      await host.query('alter system reset ssl_crl_dir');
+      await host.query(`drop function pg_ls_dir(text, boolean, boolean);
+        alter function real_ls_dir(text, boolean, boolean) rename to pg_ls_dir`);
+    }
+  });
+
   test('uninstall saves the registry and all events in a private file, and names it', async () => {
     await host.query(`insert into pgkeeper.events (epoch, node, code, sentence)
       select 1, 'n1', 'filler', 'it''s "' || n || '"' from generate_series(1, 4500) n`);
