@@ -8,8 +8,8 @@
 --
 -- Without psql, run SET pg_keeper.grant_to = 'pgkeeper'; and then the DO statement below, in one session.
 --
--- The conninfos in node_info need the role's password. dblink lets a non-superuser connect only if the
--- conninfo has a password and the other server asks for it (scram-sha-256 in its pg_hba.conf).
+-- Without the option below, the conninfos in node_info need the role's password. dblink lets a non-superuser
+-- connect only if the conninfo has a password and the other server asks for it (scram-sha-256 in its pg_hba.conf).
 --
 -- If the servers authenticate by certificate, peer, trust or a password file, add -v without_password=1 (or
 -- SET pg_keeper.grant_without_password = on;). That grants dblink_connect_u, with which the role can connect

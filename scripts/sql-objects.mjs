@@ -47,6 +47,7 @@ const kinds = [
   [/^grant [\s\S]+/, 'grant'],
   [/^revoke [\s\S]+/, 'right'],
   [/^alter table (pgkeeper\.\w+) enable always trigger /, 'firing'],
+  [/^alter table (pgkeeper\.\w+) alter \w+ set statistics /, 'statistics'],
   [/^set local (\w+) /, 'setting'],
   [/^do (\$\w+\$)/, 'closing'],
   [/^create event trigger (\w+) /, 'event trigger'],

@@ -53,7 +53,8 @@ export function upgradeSteps(oldScript, newScript, byHand) {
   );
   return [
     safePath,
-    ...of(fresh, 'table', 'index', 'row').map(({ text }) => text),
+    ...of(fresh, 'table', 'index', 'row', 'statistics').map(({ text }) => text),
+    ...of(gone, 'statistics').map(({ text }) => text.replace(/\d+;$/, '-1;')),
     ...(byHand === null ? [] : [byHand.trim()]),
     ...reshaped.map(dropStatement),
     ...replaced.map(({ text }) => text.replace(/^create (function|trigger|view) /, 'create or replace $1 ')),

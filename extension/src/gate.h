@@ -95,6 +95,13 @@ extern Size HistoryShmemSize(void);
 extern void HistoryShmemInit(void);
 extern void GateWatchWalReceiver(void);
 
+/* secret_settings.c */
+extern void SecretDefineSettings(void);
+
+/* secret_tables.c */
+extern struct PlannedStmt *SecretPlanCopy(struct PlannedStmt *pstmt);
+extern void SecretWatchTables(void);
+
 /* settings.c */
 extern struct config_generic *GateLookUpSetting(const char *name);
 extern struct config_generic *GateFindSetting(const char *name);

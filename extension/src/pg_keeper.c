@@ -127,7 +127,7 @@ gate_ProcessUtility(PlannedStmt *pstmt, const char *queryString,
 		RegistryNoteStatement(pstmt->utilityStmt);
 
 	(prev_ProcessUtility ? prev_ProcessUtility : standard_ProcessUtility)
-		(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
+		(SecretPlanCopy(pstmt), queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 
 	if (is_finish)
 		GateAfterFinishPrepared();
@@ -289,6 +289,8 @@ _PG_init(void)
 				  "Shows the version of the loaded commit gate.",
 				  &gate_version, show_version);
 	PoolDefineSettings();
+	SecretDefineSettings();
+	SecretWatchTables();
 	GateWatchStandbyNames();
 	GateWatchSenderNames();
 	GateWatchWalReceiver();

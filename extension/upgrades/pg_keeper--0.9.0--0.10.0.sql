@@ -4,6 +4,27 @@
 
 set local search_path = pg_catalog, pg_temp;
 
+alter table pgkeeper.node_info alter conninfo set statistics 0;
+
+alter table pgkeeper.witness_info alter conninfo set statistics 0;
+
+alter table pgkeeper.replica_info alter conninfo set statistics 0;
+
+alter table pgkeeper.settings alter value set statistics 0;
+
+alter table pgkeeper.hba alter rules set statistics 0;
+
+-- ANALYZE keeps the old samples of a column for which it takes no new ones. Only a superuser can delete them.
+do $do$
+begin
+  if has_table_privilege('pg_statistic', 'delete') then
+    delete from pg_statistic s using pg_attribute a, pg_class c
+      where (s.starelid, s.staattnum) = (a.attrelid, a.attnum) and a.attstattarget = 0
+        and c.oid = a.attrelid and c.relnamespace = 'pgkeeper'::regnamespace;
+  end if;
+end
+$do$;
+
 create or replace function pgkeeper.version() returns text
 language sql immutable parallel safe
 set search_path = pg_catalog, pg_temp
@@ -316,5 +337,36 @@ begin
     perform set_config('pg_keeper.accept_data_loss', 'on', true);
   end if;
   return pgkeeper.switchover(target);
+end
+$$;
+
+create or replace function pgkeeper.backup(type text default 'incr') returns timestamptz
+language plpgsql volatile
+set search_path = pg_catalog, pg_temp
+set lock_timeout = '10s'
+as $$
+declare
+  done  text;
+  asked timestamptz := date_trunc('milliseconds', clock_timestamp());
+begin
+  done := pgkeeper.begin_change('backup', null);
+  if done is not null then
+    return done::timestamptz;
+  end if;
+  if backup.type is null or backup.type not in ('full', 'incr') then
+    raise exception 'backup: the type must be full or incr' using errcode = 'invalid_parameter_value';
+  end if;
+  -- Other roles may not read the command.
+  if (case when pg_has_role('pg_read_all_settings', 'usage') then current_setting('pg_keeper.backup_command', true) end <> '') is not true and exists (
+    select from pg_stat_activity a where a.application_name = 'pgkeeper logins' and strpos(a.query, '["no-backups"]') > 0) then
+    raise exception 'backup: pg_keeper.backup_command is not set, so nothing takes backups'
+      using errcode = 'object_not_in_prerequisite_state', hint = 'Set it with pgkeeper set; see docs/backups.md.';
+  end if;
+  -- A backup matters most while the standbys are down.
+  perform pgkeeper.give_way();
+  insert into pgkeeper.backup_requests values (backup.type, asked)
+    on conflict on constraint backup_requests_pkey do update set asked_at = asked;
+  perform pg_notify('pgkeeper', 'backup');
+  return asked;
 end
 $$;

@@ -34,6 +34,7 @@ const versionFiles = [
   'servers/gate-neighbours',
   'servers/gate-permit',
   'servers/gate-registry',
+  'servers/gate-secrets',
   'servers/gate-streams',
   'servers/gate-subscription',
   'servers/gate-watcher',

@@ -9,8 +9,7 @@ import { dirname, join } from 'node:path';
 import { type BackupOutcome, damageMark } from '../postgres/upkeep/backups.js';
 import { oneLine } from '../text/one-line.js';
 import { noiseFilter, summaryOf } from './backup-output.js';
-import { shellCommandOf } from './raw-text.js';
-import { type CommandResult, runProgram } from './run-command.js';
+import { type CommandResult, runProgram, shellScript, shellVariables } from './run-command.js';
 
 /** Backup tools skip names that begin with pgsql_tmp, and pg_rewind does below the top level. */
 const fileName = 'pg_logical/pgsql_tmp_backup';
@@ -24,7 +23,7 @@ const outputWaitMs = 3000;
 const damagePattern = '(nvalid page checksum|checksum verification fail|Corruption found in).*';
 
 /** The file gets "STARTED_AT PID", then "EXIT_CODE UNIX_TIME", then the end of the output, and the last such warning. */
-const supervisor = `started_at=$1 file=$2 niceness=$3 command=$4
+const supervisor = `started_at=$1 file=$2 niceness=$3
 read -r postmaster < "$PGKEEPER_DATA_DIRECTORY/postmaster.pid" || exit
 mask=$(umask); umask 077; rm -f "$file"; exec 3>> "$file"; umask "$mask"
 echo "$started_at $$" >&3 || exit
@@ -36,7 +35,7 @@ case $(cat /proc/self/oom_score_adj) in -*) echo 0 > /proc/self/oom_score_adj ;;
   kill -TERM 0; sleep 1; kill -KILL 0
 ) &
 watcher=$!
-{ nice -n "$niceness" /bin/sh -c "$command" 3>&-; echo "$? $(date +%s)" >&3; } 2>&1 |
+{ nice -n "$niceness" /bin/sh -c '${shellScript}' 3>&-; echo "$? $(date +%s)" >&3; } 2>&1 |
   LC_ALL=C sed -E '${noiseFilter}' |
   LC_ALL=C sed -E -e '/${damagePattern}/h' -e '$p' -e '$x' | tail -c ${maxOutputBytes} >&3
 kill -KILL $watcher; wait`;
@@ -68,17 +67,12 @@ export class BackupProcess {
     environment: Readonly<Record<string, string>>,
   ): BackupProcess {
     const run = new BackupProcess(dataDirectory, startedAt);
-    const values = [
-      String(startedAt),
-      run.#path,
-      String(Math.max(0, -getPriority())),
-      shellCommandOf(command),
-    ];
+    const values = [String(startedAt), run.#path, String(Math.max(0, -getPriority()))];
     run.#isChild = true;
     void runProgram('/bin/sh', ['-c', supervisor, 'pgkeeper-backup', ...values], {
       timeoutMs: null,
       asOwnerOf: dataDirectory,
-      environment,
+      environment: { ...environment, ...shellVariables(command) },
       onSpawn: (child) => {
         run.#pid = child.pid ?? null;
         child.unref();

@@ -223,8 +223,16 @@ export function runProgram(
   });
 }
 
+/** A script that runs the command in `shellVariables`. A command can hold a secret, and arguments are public. */
+export const shellScript = 'eval "unset PGKEEPER_SCRIPT; $PGKEEPER_SCRIPT"';
+
+export function shellVariables(command: string): Readonly<Record<string, string>> {
+  return { PGKEEPER_SCRIPT: shellCommandOf(command) };
+}
+
 export function runShell(command: string, options: CommandOptions): Promise<CommandResult> {
-  return runProgram('/bin/sh', ['-c', shellCommandOf(command)], options);
+  const environment = { ...options.environment, ...shellVariables(command) };
+  return runProgram('/bin/sh', ['-c', shellScript], { ...options, environment });
 }
 
 /**

@@ -7,7 +7,7 @@ import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { fileSettingNameSql } from '../postgres/client/file-settings.js';
 import type { FileEntry } from '../process/configuration-file.js';
 import { textOfBytes } from '../process/raw-text.js';
-import { definitions } from './settings.js';
+import { definitions, secretSettings } from './settings.js';
 import type { SettingEntry } from './sources.js';
 
 export interface ServerSettings {
@@ -26,6 +26,11 @@ const insufficientPrivilege = '42501';
 /** The server keeps the bytes of its files whatever the database's encoding is, so they must not be converted. */
 export const bytesSql = (text: string): string =>
   `decode(replace(${text}, chr(92), repeat(chr(92), 2)), 'escape')`;
+
+/** The value of the setting pg_keeper.`name`, where `name` is SQL. Null if this role may not see it. */
+export const visibleSettingSql = (name: string): string =>
+  `case when ${name} <> all('{${secretSettings}}') or pg_has_role('pg_read_all_settings', 'usage')
+    then current_setting('pg_keeper.' || ${name}, true) end`;
 
 export async function readServerSettings(conninfo: string, timeoutMs: number): Promise<ServerSettings> {
   return withClient(
@@ -46,7 +51,7 @@ export async function querySettings(client: pg.Client, timeoutMs: number): Promi
   const names = definitions.flatMap(({ name, aliases }) => [name, ...(aliases ?? [])]);
   const { rows } = await queryWithTimeout(
     client,
-    `select n.name, ${bytesSql("current_setting('pg_keeper.' || n.name, true)")} as bytes,
+    `select n.name, ${bytesSql(visibleSettingSql('n.name'))} as bytes,
        case when pg_has_role('pg_read_all_settings', 'usage') then current_setting('data_directory', true) end as data_directory
      from unnest($1::text[]) as n(name)`,
     [names],

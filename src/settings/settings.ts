@@ -440,6 +440,11 @@ export function environmentName(name: string): string {
  */
 export const withoutFlag: ReadonlySet<string> = new Set(['conninfo', 'pgbouncer']);
 
+/** Settings that can hold a secret. The server's module shows them only to members of pg_read_all_settings. */
+export const secretSettings: readonly SettingName[] = definitions
+  .map(({ name }) => name)
+  .filter((name) => withoutFlag.has(name) || name.endsWith('_command'));
+
 /** Settings that the worker reads only at its start. */
 export const needsRestart: readonly SettingName[] = ['node_name', 'conninfo', 'data_directory'];
 

@@ -17,7 +17,8 @@ begin
   if backup.type is null or backup.type not in ('full', 'incr') then
     raise exception 'backup: the type must be full or incr' using errcode = 'invalid_parameter_value';
   end if;
-  if coalesce(current_setting('pg_keeper.backup_command', true), '') = '' and exists (
+  -- Other roles may not read the command.
+  if (case when pg_has_role('pg_read_all_settings', 'usage') then current_setting('pg_keeper.backup_command', true) end <> '') is not true and exists (
     select from pg_stat_activity a where a.application_name = 'pgkeeper logins' and strpos(a.query, '["no-backups"]') > 0) then
     raise exception 'backup: pg_keeper.backup_command is not set, so nothing takes backups'
       using errcode = 'object_not_in_prerequisite_state', hint = 'Set it with pgkeeper set; see docs/backups.md.';

@@ -12,6 +12,9 @@ create table pgkeeper.hba (
   constraint hba_stage_check check (stage in ('current', 'trial'))
 );
 
+-- Members of pg_read_all_data could read the samples in pg_statistic.
+alter table pgkeeper.hba alter rules set statistics 0;
+
 comment on table pgkeeper.hba is 'Lines of pg_hba.conf for every node. Change them with pgkeeper hba.';
 comment on column pgkeeper.hba.stage is 'current: the rules that the nodes apply. trial: rules that the workers only check.';
 comment on column pgkeeper.hba.rules is 'The file as it was given. pg_hba.conf has no declared encoding.';

@@ -17,6 +17,9 @@ create table pgkeeper.node_info (
 create unique index node_info_one_master on pgkeeper.node_info (is_master) where is_master;
 create unique index node_info_one_nextmaster on pgkeeper.node_info (is_nextmaster) where is_nextmaster;
 
+-- Members of pg_read_all_data could read the samples in pg_statistic.
+alter table pgkeeper.node_info alter conninfo set statistics 0;
+
 comment on table pgkeeper.node_info is
   'The nodes of the cluster. Change it with pgkeeper.add_node and pgkeeper.del_node. The owner may update conninfo directly; its keywords are then checked, but no connection is tried.';
 comment on column pgkeeper.node_info.seqno is

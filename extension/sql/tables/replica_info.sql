@@ -12,6 +12,9 @@ create table pgkeeper.replica_info (
   constraint replica_info_conninfo_check check (conninfo <> '')
 );
 
+-- Members of pg_read_all_data could read the samples in pg_statistic.
+alter table pgkeeper.replica_info alter conninfo set statistics 0;
+
 comment on table pgkeeper.replica_info is
   'The replicas of the cluster. Change it through pgkeeper.add_replica, pgkeeper.del_replica and pgkeeper.set_upstream. The owner may update conninfo directly.';
 comment on column pgkeeper.replica_info.seqno is 'Order of registration, from the same sequence as node_info.seqno.';

@@ -11,6 +11,9 @@ create table pgkeeper.settings (
   constraint settings_pkey primary key (name)
 );
 
+-- Members of pg_read_all_data could read the samples in pg_statistic.
+alter table pgkeeper.settings alter value set statistics 0;
+
 comment on table pgkeeper.settings is 'Settings for every node. Change them with pgkeeper set.';
 comment on column pgkeeper.settings.name is 'Name of the setting, in lower case.';
 comment on column pgkeeper.settings.value is 'The value, as in postgresql.conf. NULL after a reset.';

@@ -16,6 +16,9 @@ create table pgkeeper.witness_info (
   constraint witness_info_conninfo_check check (conninfo <> '')
 );
 
+-- Members of pg_read_all_data could read the samples in pg_statistic.
+alter table pgkeeper.witness_info alter conninfo set statistics 0;
+
 comment on table pgkeeper.witness_info is 'The witnesses of the cluster. Change it through pgkeeper.add_witness and pgkeeper.del_witness.';
 comment on column pgkeeper.witness_info.seqno is
   'Order of registration, from the same sequence as node_info.seqno.';

@@ -65,7 +65,7 @@ export function nextSteps(migrations: readonly string[]): readonly string[] {
     ];
   return [
     'next (see docs/manual-install.md):',
-    `  1. Create the workers' role, then set its password: psql -v role=pgkeeper -f ${grants}`,
+    `  1. Create the workers' role, then set its password: psql -v role=pgkeeper -v without_password=1 -f ${grants}`,
     '  2. Start pgkeeper worker on each host.',
     "  3. Register the nodes, the master first: SELECT pgkeeper.add_node('NAME', 'CONNINFO');",
   ];

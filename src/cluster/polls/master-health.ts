@@ -4,6 +4,7 @@ import type pg from 'pg';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { archiveFiguresSql } from '../../postgres/upkeep/archiver.js';
+import { visibleSettingSql } from '../../settings/server-source.js';
 
 /** What keeps VACUUM from removing dead rows, and from freezing. */
 export interface VacuumBlocker {
@@ -82,7 +83,7 @@ const healthSql = `select
     having bool_and(exists (select from pg_db_role_setting s, unnest(setconfig) c where s.setdatabase = d.oid and setrole = 0
       and c collate "C" ~* '^default_transaction_read_only=(on|true|yes|1)$'))) as "readOnlyDatabases",
   current_setting('archive_command') collate "C" ~ '${noOpCommand.source}'
-    and coalesce(current_setting('pg_keeper.backup_command', true), '') collate "C" ~ '[a-z]' as "discardsWal",
+    and coalesce(${visibleSettingSql("'backup_command'")}, '') collate "C" ~ '[a-z]' as "discardsWal",
   coalesce(((${archiveFiguresSql}) ->> 'isStalled')::boolean, false) as "isArchiveStalled"`;
 
 /** The role needs pg_monitor. */

@@ -202,13 +202,20 @@ const afterRestartSql = `select s.name, coalesce(f.setting, s.boot_val) as value
   where s.name = any($1) and s.context = 'postmaster' and s.source <> 'command line'
     and (f.setting is not null or s.source = 'configuration file') and coalesce(f.setting, s.boot_val) <> s.setting`;
 
-/** A superuser or a role with REPLICATION can copy the whole server anyway, and is left out. */
+/**
+ * A superuser or a role with REPLICATION can copy the whole server anyway, and is left out. From version 7 on, the
+ * server's module hides the passwords from members of pg_read_all_data that have no grant.
+ */
 const conninfoReadersSql = `select r.rolname as name from pg_roles r
   where not r.rolsuper and not r.rolreplication and r.rolname !~ '^pg_' and exists (
     select from pg_roles g where pg_has_role(r.oid, g.oid, 'member') and has_schema_privilege(g.oid, 'pgkeeper', 'usage')
       and (has_column_privilege(g.oid, 'pgkeeper.node_info', 'conninfo', 'select')
         or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'nodes', 'select')
-        or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'voters', 'select')))
+        or has_column_privilege(g.oid, 'pgkeeper.cluster_state', 'voters', 'select'))
+      and (coalesce(current_setting('pg_keeper.gate_version', true), '') in ('', '2', '3', '4', '5', '6')
+        or not pg_has_role(g.oid, 'pg_read_all_data', 'usage')
+        or exists (select from pg_class c, aclexplode(c.relacl) a where a.grantee in (0, g.oid) and a.privilege_type = 'SELECT'
+          and c.oid in ('pgkeeper.node_info'::regclass, 'pgkeeper.cluster_state'::regclass))))
   order by 1`;
 
 export const fileMistakeSql = `select concat(sourcefile, ' line ', sourceline, ': ' || name, ': ', error) as mistake from pg_file_settings

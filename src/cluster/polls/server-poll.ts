@@ -70,6 +70,7 @@ import {
 } from '../../postgres/voting/worker-settings.js';
 import { preloadSetting } from '../../process/gate-library.js';
 import { type LostLines, lostLinesOf, readServerLines } from '../../settings/lost-lines/on-server.js';
+import { visibleSettingSql } from '../../settings/server-source.js';
 import { definitions } from '../../settings/settings.js';
 import { parseState, type WorkerState } from '../../text/worker-state.js';
 import { type ObstacleFacts, obstacleFactsSql } from './obstacle-facts.js';
@@ -178,7 +179,7 @@ with pg_stat_activity as materialized (select * from pg_catalog.pg_stat_activity
 select current_setting('server_version_num')::int as server_version,
   extract(epoch from clock_timestamp()) * 1000 as clock_ms,
   case when pg_is_in_recovery() then extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000 end as replayed_age_ms,
-  (select json_object_agg(n.name, nullif(current_setting('pg_keeper.' || n.name, true), ''))
+  (select json_object_agg(n.name, nullif(${visibleSettingSql('n.name')}, ''))
    from unnest($1::text[]) as n(name)) as keeper_settings,
   ${shownNameSql} as worker_shows, ${durabilityNoticeSql} as durability_notice, ${zoneModeSql} as zone_mode,
   ${mayReadFileSettingsSql} as may_read_files,

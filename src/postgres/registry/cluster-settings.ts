@@ -57,11 +57,16 @@ export async function queryRows<Row>(
 export const timeSql = (time: string): string =>
   `to_char(${time} at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`;
 
+/** For the table `c` in the schema `n`. pg_read_all_data is not enough: the server's module hides the rows from it. */
+export const mayReadSql = `has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')
+  and (not pg_has_role('pg_read_all_data', 'usage') or pg_has_role(c.relowner, 'usage') or exists (select from aclexplode(c.relacl) a
+    where a.privilege_type = 'SELECT' and case a.grantee when 0 then true else pg_has_role(a.grantee, 'usage') end))`;
+
 /** False with the objects of an older release, or without the grants. Asking logs no error in the server. */
 export async function canReadSettings(client: pg.Client): Promise<boolean> {
   const sql = `select from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where n.nspname = 'pgkeeper' and c.relname in ('settings', 'settings_trial')
-      and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')`;
+      and ${mayReadSql}`;
   return (await queryRows(client, sql)).length === 2;
 }
 

@@ -3,7 +3,7 @@
 import type pg from 'pg';
 import { serverMajorSql } from '../../core/formats/postgres-versions.js';
 import { isMonitorSql } from '../client/worker-role.js';
-import { queryRows, timeSql } from './cluster-settings.js';
+import { mayReadSql, queryRows, timeSql } from './cluster-settings.js';
 import { isOwnRowSql } from './foreign-rows.js';
 
 export type Stage = 'current' | 'trial';
@@ -19,7 +19,7 @@ export interface StoredRules {
 export async function canReadHba(client: pg.Client): Promise<boolean> {
   const sql = `select from pg_class c join pg_namespace n on n.oid = c.relnamespace
     where n.nspname = 'pgkeeper' and c.relname = 'hba'
-      and has_schema_privilege(n.oid, 'usage') and has_table_privilege(c.oid, 'select')`;
+      and ${mayReadSql}`;
   return (await queryRows(client, sql)).length === 1;
 }
 

@@ -11,6 +11,7 @@ import { classifyFailure } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { readCopySize } from '../../process/copy/copy-source.js';
 import { standbyLimits } from '../../process/standby-limits.js';
+import { visibleSettingSql } from '../../settings/server-source.js';
 import type { CommandFailure } from '../../terminal/exit-codes.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { Refusals } from '../../terminal/refusals.js';
@@ -117,7 +118,7 @@ select current_setting('server_version_num')::int as version,
   (select json_build_object('name', s.name, 'value', s.setting, 'initial', s.boot_val,
       'copied', coalesce(s.sourcefile like '%/postgresql.auto.conf', false))
     from pg_settings s where s.name = 'listen_addresses') as listening,
-  coalesce(current_setting('pg_keeper.clone_command', true), '') as clone_command,
+  coalesce(${visibleSettingSql("'clone_command'")}, '') as clone_command,
   host(inet_client_addr()) as own_address`;
 
 const timeoutMs = 10_000;

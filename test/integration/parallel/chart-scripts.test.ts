@@ -157,6 +157,7 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
       const lockedOut = startContainer('backup', { ...variables, PGPASSWORD: 'wrong' });
       await untilLogged(lockedOut, /A backup is due since .* cannot take it: .*authentication failed/);
       assert.equal(readFileOrEmpty(path('status')), '0 86400\n');
+      await master.sql('grant set on parameter pg_keeper.backup_command to pgkeeper');
       const PGOPTIONS = '-c pg_keeper.backup_command=my-backup';
       await untilLogged(startContainer('backup', { ...variables, PGOPTIONS }), /left to the worker/);
       const since = Math.floor(Date.now() / 1000);

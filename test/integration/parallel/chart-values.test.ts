@@ -52,7 +52,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     const [, values = ''] = /## Send alerts.*?```yaml\n(.*?)```/s.exec(manual) ?? [];
     assert.match(
       settingsOf(values),
-      /event_command = 'curl .*"\$PGKEEPER_EVENT: \$PGKEEPER_SENTENCE" "ALERT_URL"'/,
+      /event_command = 'echo "url = ALERT_URL" \| curl .*"\$PGKEEPER_EVENT: \$PGKEEPER_SENTENCE" -K -'/,
     );
   });
 

@@ -28,7 +28,6 @@ import {
   withGivenLineNumber,
   withPoolRules,
 } from '../../../settings/hba/pool-rules.js';
-import { parseSharedRules } from '../../../settings/hba/rules.js';
 import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
@@ -134,7 +133,6 @@ async function change(
   );
   const warnings = [
     ...checked.warnings,
-    ...secretWarnings(text),
     ...poolWarnings({ before, after: text, hasTls: pools.hasTls }, asked, cluster.registry),
     ...combined.removed.map(
       (rule) =>
@@ -163,12 +161,4 @@ function withStoredPasswords(given: string, stored: string): string {
         `line ${line} has ${mask} for a password, and is not one of the stored lines; write the password there`,
     ),
   );
-}
-
-function secretWarnings(text: string): readonly string[] {
-  return parseSharedRules(text)
-    .filter(({ options }) => options.some((option) => /^(ldapbindpasswd|radiussecrets)=/.test(option)))
-    .map(
-      ({ place }) => `${place} has a password, which members of pg_read_all_data can read in pgkeeper.hba`,
-    );
 }

@@ -26,6 +26,7 @@ export async function registeredPools(
   if (conninfos.length === 0)
     throw new CommandFailure(exitCodes.failed, 'no pool with a TCP address is registered', [
       'On each host: pgkeeper proxy-config --pooler --install',
+      'If that is done, connect as a member of pg_monitor: other roles cannot see the pools.',
     ]);
   const { keepaliveTimeMs, keepaliveCount, pgbouncerTimeoutMs } = settings;
   return {

@@ -59,7 +59,10 @@ function knownFaults({ gateVersion, serverVersion }: Answered): readonly string[
       ? ['a client may crash the server by cancelling a query beside a library such as PostGIS']
       : []),
     ...(gateVersion < 7
-      ? ['a standby can count twice, or replay the WAL of two masters with one timeline number']
+      ? [
+          'a standby can count twice, or replay the WAL of two masters with one timeline number',
+          "any role can read pgkeeper's hooks",
+        ]
       : []),
     ...(gateVersion < 6
       ? ['commits pass without a standby for a moment after an ALTER SYSTEM RESET ALL']

@@ -4,6 +4,7 @@ import type pg from 'pg';
 import { type Finding, problemOf } from '../../../../cluster/diagnosis/finding.js';
 import { queryRows } from '../../../../postgres/registry/cluster-settings.js';
 import { poolRole } from '../../../../postgres/upkeep/pool-login.js';
+import { visibleSettingSql } from '../../../../settings/server-source.js';
 
 /** The trial login through a pool does not need the function, and every other client does. */
 const causeSql = `select case
@@ -14,7 +15,7 @@ const causeSql = `select case
       then 'the function ${poolRole}.login is missing, or the role ${poolRole} may not run it'
   end as cause
   from (select) one left join pg_roles r on r.rolname = '${poolRole}'
-  where current_setting('pg_keeper.pgbouncer', true) ~ '\\m${poolRole}\\M'`;
+  where ${visibleSettingSql("'pgbouncer'")} ~ '\\m${poolRole}\\M'`;
 
 export async function poolLoginFindings(client: pg.Client): Promise<readonly Finding[]> {
   const [row] = await queryRows<{ cause: string | null }>(client, causeSql);
