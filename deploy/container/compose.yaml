@@ -115,7 +115,7 @@ services:
     ports:
       - ${LISTEN_ADDRESS:-127.0.0.1}:${WRITE_PORT:-5432}:5432
       - ${LISTEN_ADDRESS:-127.0.0.1}:${READ_PORT:-5433}:5433
-      # The dashboard asks for no password.
+      # The dashboard's token travels without TLS.
       - 127.0.0.1:${DASHBOARD_PORT:-8008}:8008
     environment:
       READ_BALANCE: ${READ_BALANCE:-leastconn}
@@ -124,7 +124,7 @@ services:
         Reads:      ${LISTEN_ADDRESS:-127.0.0.1}:${READ_PORT:-5433}
         User:       ${POSTGRES_USER:-postgres}
         Password:   docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 cat /run/passwords/postgres
-        Dashboard:  http://127.0.0.1:${DASHBOARD_PORT:-8008}/ui
+        Dashboard:  docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 pgkeeper uri --dashboard 127.0.0.1:${DASHBOARD_PORT:-8008}
     healthcheck:
       test: [CMD, pg_isready, --host, 127.0.0.1]
       interval: 5s

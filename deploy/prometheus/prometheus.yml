@@ -11,9 +11,9 @@ scrape_configs:
   - job_name: pgkeeper
     static_configs:
       - targets: ['10.0.0.1:8008', '10.0.0.2:8008', '10.0.0.3:8008']
-    # With http_token_file:
-    # authorization:
-    #   credentials_file: /etc/prometheus/pgkeeper.token
+    # `pgkeeper uri --dashboard` prints the token.
+    authorization:
+      credentials: TOKEN
     # With http_cert_file:
     # scheme: https
     # tls_config:
@@ -23,5 +23,7 @@ scrape_configs:
   - job_name: patroni
     params:
       format: [patroni]
+    authorization:
+      credentials: TOKEN
     static_configs:
       - targets: ['10.0.0.1:8008', '10.0.0.2:8008', '10.0.0.3:8008']

@@ -392,7 +392,7 @@ function addEvents(program: Command, finish: Finish): void {
 function addUri(program: Command, finish: Finish): void {
   const command = program
     .command('uri')
-    .summary('Print a connection URI for clients')
+    .summary("Print a connection URI for clients, or the dashboard's link")
     .description(
       'Print a connection URI for clients. It lists every node, so that a client always finds the ' +
         'master.',
@@ -441,6 +441,15 @@ function addUri(program: Command, finish: Finish): void {
     .option('--connect-timeout <duration>', 'how long a client tries one node (default with --driver: 3s)')
     .option('--jdbc', 'print a URL for the PostgreSQL JDBC driver')
     .option('--with-password', 'include the password that this command connected with')
+    .addOption(
+      new Option(
+        '--dashboard [address]',
+        "print the dashboard's link and a job for Prometheus, with their token; give HOST:PORT for a forwarded port",
+      ).conflicts([
+        ...['clientUser', 'clientDbname', 'pools', 'haproxy', 'reads', 'replicas', 'targetSessionAttrs'],
+        ...['driver', 'connectTimeout', 'jdbc', 'withPassword'],
+      ]),
+    )
     .option('--json', 'print JSON')
     .action(async (options) => {
       const { runUri } = await import('./commands/uri/uri.js');

@@ -186,6 +186,7 @@ export class Daemon {
       lastTakeover: () => tally.lastTakeover,
       listenerDates: () => this.#http.endDates(),
       listenerError: () => this.#http.error,
+      onHttpToken: () => this.#http.reloadToken(),
       onAnswer: (reloaded) => this.#live.onAnswer(reloaded),
       onStoredSettings: (lines) => this.#live.kept.takeStored(lines),
       onTakeOver: (registry) => emit({ kind: 'taken-over', registry }),

@@ -13,6 +13,7 @@ import { collectGarbage } from '../process/collect-garbage.js';
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
 import { checkEveryMs, checkSoonMs } from './jobs/findings/check-watch.js';
+import { httpTokenEveryMs } from './jobs/http-token.js';
 import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
 import { lostClientsEveryMs } from './jobs/lost-clients.js';
@@ -116,6 +117,7 @@ export class JobList {
     this.parts.diskUsage.onReload();
     this.parts.readiness.onReload();
     this.#options.scheduler.wake('own-files', soonMs);
+    this.#options.scheduler.wake('http-token', 0);
     this.#options.scheduler.wake('proxy-updates', soonMs);
     for (const job of ['readiness', 'pools'] as const) this.#options.scheduler.wake(job, loginPeriods.soonMs);
     this.#checkSoon();
@@ -228,6 +230,13 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       // A rewind or a copy may be changing the files.
       run: (withSession) =>
         situation().isServing && situation().isCalm ? parts.ownFiles.run(withSession) : soonMs,
+    },
+    {
+      name: 'http-token',
+      first: 0,
+      everyMs: httpTokenEveryMs,
+      busyMs: 1000,
+      run: () => parts.httpToken.run(),
     },
     {
       name: 'slots',

@@ -39,6 +39,7 @@ import { OutcomeWatch } from './jobs/findings/outcome-watch.js';
 import { PoolWatch } from './jobs/findings/pool-watch.js';
 import { HostWatch } from './jobs/host-watch.js';
 import { Housekeeping } from './jobs/housekeeping.js';
+import { HttpToken } from './jobs/http-token.js';
 import { KeepWarm } from './jobs/keep-warm.js';
 import { ListenWatch } from './jobs/listen-watch.js';
 import { LogicalUpkeep } from './jobs/logical-upkeep.js';
@@ -85,6 +86,7 @@ export type JobName =
   | 'housekeeping'
   | 'log-file'
   | 'own-files'
+  | 'http-token'
   | 'slots'
   | 'logical-slots'
   | 'archive'
@@ -143,6 +145,7 @@ export interface JobOptions {
   readonly lastTakeover: () => Takeover | null;
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
+  readonly onHttpToken: () => void;
   /** Called when the server has answered. `reloaded`: it has reloaded its files since the last call. */
   readonly onAnswer: (reloaded: boolean) => void;
   readonly onStoredSettings: (lines: readonly SetLine[]) => void;
@@ -168,6 +171,7 @@ export interface Parts {
   readonly diskUsage: DiskUsageWatch;
   readonly housekeeping: Housekeeping;
   readonly ownFiles: OwnFiles;
+  readonly httpToken: HttpToken;
   readonly slots: SlotUpkeep;
   readonly logical: LogicalUpkeep;
   readonly archive: ArchiveUpkeep;
@@ -319,6 +323,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
         scheduler.wake('checks', parts.checks.afterChangeMs);
       },
     }),
+    httpToken: new HttpToken(common),
     slots: new SlotUpkeep({
       ...common,
       slotIsEverywhere: () => worker.slotIsEverywhere(slotNameOf(nodeName)),

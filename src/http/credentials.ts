@@ -1,8 +1,10 @@
 /** The listener's certificate and bearer token, read from their files. No error repeats a file's contents. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { messageOf } from '../text/error-text.js';
+import { newToken, parseToken, tokenFileName } from './token.js';
 
 export interface CredentialFiles {
   readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
@@ -17,8 +19,12 @@ export interface Credentials {
 export async function readCredentials({ tls, tokenFile }: CredentialFiles): Promise<Credentials> {
   return {
     tls: tls === null ? null : await readCertificate(tls.certFile, tls.keyFile),
-    tokenDigest: tokenFile === null ? null : digestOf(await readToken(tokenFile)),
+    tokenDigest: await readTokenDigest(tokenFile),
   };
+}
+
+export async function readTokenDigest(tokenFile: string | null): Promise<Buffer | null> {
+  return tokenFile === null ? null : digestOf(await readToken(tokenFile));
 }
 
 /** `authorization` is the header of that name. */
@@ -40,8 +46,11 @@ async function readCertificate(certFile: string, keyFile: string): Promise<Crede
 }
 
 async function readToken(path: string): Promise<string> {
-  const token = (await readFile(path, 'utf8')).trim();
-  if (!/^[!-~]+$/.test(token)) throw new Error(`${path} must hold one token of printable ASCII characters`);
+  // Until the worker has the cluster's token, no token is right. The role checks must not wait for it.
+  if (basename(path) === tokenFileName)
+    return parseToken(await readFile(path, 'utf8').catch(() => null)) ?? newToken();
+  const token = parseToken(await readFile(path, 'utf8'));
+  if (token === null) throw new Error(`${path} must hold one token of printable ASCII characters`);
   return token;
 }
 

@@ -4,7 +4,13 @@ import * as http from 'node:http';
 import * as net from 'node:net';
 import * as tls from 'node:tls';
 import { Connections, limits, takeOneRequest } from './connections.js';
-import { type CredentialFiles, type Credentials, isAuthorized, readCredentials } from './credentials.js';
+import {
+  type CredentialFiles,
+  type Credentials,
+  isAuthorized,
+  readCredentials,
+  readTokenDigest,
+} from './credentials.js';
 import { documentedPath } from './patroni-paths.js';
 import { type Answer, type Routes, textAnswer } from './route.js';
 
@@ -17,12 +23,14 @@ export interface ListenerOptions extends CredentialFiles {
 export interface Listener {
   /** Reads the certificate and the token again. If it rejects, the old ones stay in use. */
   reload(): Promise<void>;
+  reloadToken(): Promise<void>;
   /** The certificate chain in use, in PEM. Empty without TLS. */
   certificates(): string;
   close(): void;
 }
 
 const methods = ['GET', 'HEAD', 'OPTIONS'];
+const tokenAdvice = 'send "Authorization: Bearer TOKEN"; pgkeeper uri --dashboard prints the token';
 
 /** Rejects if a file cannot be read or the address cannot be bound. */
 export async function listen(
@@ -56,6 +64,9 @@ export async function listen(
     reload: async () => {
       credentials = await readCredentials(options);
       if (server instanceof tls.Server && credentials.tls !== null) server.setSecureContext(credentials.tls);
+    },
+    reloadToken: async () => {
+      credentials = { ...credentials, tokenDigest: await readTokenDigest(options.tokenFile) };
     },
     certificates: () => String(credentials.tls?.cert ?? ''),
     close: () => {
@@ -93,7 +104,7 @@ async function answerOf(
   if (route === undefined) return textAnswer(404, 'no such path; try /primary, /replica, /metrics or /ui');
   const hasToken = isAuthorized(credentials, request.headers.authorization);
   if (!hasToken && !route.isOpen)
-    return withHeader(textAnswer(401, 'send "Authorization: Bearer TOKEN"'), 'www-authenticate', 'Bearer');
+    return withHeader(textAnswer(401, tokenAdvice), 'www-authenticate', 'Bearer');
   const state = request.headers['x-haproxy-server-state'];
   return route.answer(new URLSearchParams(query), hasToken, request.socket.remoteAddress, {
     isSeenUp: typeof state === 'string' ? state.startsWith('UP') : undefined,

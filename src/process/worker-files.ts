@@ -63,6 +63,7 @@ export const workerFiles: Readonly<Record<string, FileRules>> = {
   'pgkeeper.guard': rules('keep', 'skip', 'same-node', 'remove', 'keep', 'remove', 'ignore'),
   'pgkeeper.handover': rules('lose', 'copy', 'keep', 'remove', 'remove', 'remove', 'count'),
   'pgkeeper.hba.json': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'count'),
+  'pgkeeper.http-token': rules('keep', 'copy', 'keep', 'remove', 'keep', 'remove', 'ignore'),
   'pgkeeper.included': rules('by-kind', 'copy', 'keep', 'keep', 'keep', 'keep', 'count'),
   'pgkeeper.joining': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'count'),
   'pgkeeper.lines.json': rules('keep', 'skip', 'same-node', 'remove', 'remove', 'remove', 'ignore'),

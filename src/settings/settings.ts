@@ -346,7 +346,13 @@ export const settingsTable = {
     'http_token_file',
     anyText('FILE'),
     '',
-    'file with the bearer token that every path but the role checks then requires',
+    'file with the bearer token that every path but the role checks requires; the workers keep pgkeeper.http-token the same on every node',
+  ),
+  httpTokenSource: setting(
+    'http_token_source',
+    anyText('FILE'),
+    '',
+    'file that this worker copies to pgkeeper.http-token, in place of the token that the master makes',
   ),
   patroniMetrics: setting('patroni_metrics', onOff, 'off', "/metrics also has Patroni's series"),
   backupStatusFile: setting(

@@ -71,8 +71,9 @@ withLogs('up gives three nodes, an address for writes and one for reads, and the
   assert.equal(await asApplication(5432, 'select pg_is_in_recovery()'), 'f');
   assert.equal(await asApplication(5433, 'select pg_is_in_recovery()'), 't');
   await until('the address is printed', async () =>
-    (await project.log('db')).includes('http://127.0.0.1:8008/ui'),
+    (await project.log('db')).includes('pgkeeper uri --dashboard 127.0.0.1:8008'),
   );
+  assert.equal(await project.answers('n1', '/metrics'), false);
   assert.match(await project.page('/ui'), /<html/i);
   assert.equal(JSON.parse(await project.page('/cluster')).members.length, 3);
 });

@@ -93,12 +93,16 @@ test('kubectl port-forward reaches the master, the dashboard and the metrics', a
   const forward = (service: string, ports: string) =>
     kubernetes.box.daemon(service, 'kubectl', ['-n', namespace, 'port-forward', `service/${service}`, ports]);
   const forwards = [forward(db.name, '15432:5432'), forward(`${db.name}-nodes`, '8008')];
-  const get = (path: string) => kubernetes.get(`http://127.0.0.1:8008${path}`);
+  const get = (path: string, token = '') => kubernetes.get(`http://127.0.0.1:8008${path}`, token);
   const ask = () => db.sql('select pg_is_in_recovery()', 'host=127.0.0.1 port=15432');
   assert.equal(await until('the port is forwarded', ask), 'f');
   assert.equal(await ask(), 'f');
   assert.match(await until('the dashboard answers', () => get('/ui')), /<html/);
-  assert.match(await get('/metrics'), /pgkeeper_is_master\{.*cluster_name="db-pgkeeper"/);
+  assert.match(await get('/metrics'), /Bearer TOKEN/);
+  assert.match(
+    await get('/metrics', await db.httpToken()),
+    /pgkeeper_is_master\{.*cluster_name="db-pgkeeper"/,
+  );
   for (const one of forwards) await one.signal('SIGTERM');
 });
 

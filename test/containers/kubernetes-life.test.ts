@@ -79,7 +79,10 @@ function storeCertificate(hosts: readonly string[]): Promise<void> {
 
 async function untilBackedUp(since: number): Promise<void> {
   await eventually('the metrics have a new backup', async () => {
-    const metrics = await kubernetes.get(`http://${await db.address(await db.master())}:8008/metrics`);
+    const metrics = await kubernetes.get(
+      `http://${await db.address(await db.master())}:8008/metrics`,
+      await db.httpToken(),
+    );
     return Number(/^pgkeeper_last_backup_time_seconds\S* (\S+)/m.exec(metrics)?.[1]) >= since / 1000;
   });
 }

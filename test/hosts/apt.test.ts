@@ -68,7 +68,9 @@ cluster.step(
       assert.match((await host.attempt(`pgkeeper ${command}`)).text, /replaced\s+on\s+disk/);
     assert.doesNotMatch((await host.attempt('pgkeeper check')).text, /does not reach/);
     assert.match(
-      await host.run('curl -s localhost:8008/metrics'),
+      await host.run(
+        `pgkeeper uri --dashboard | sed -n 's/.*#token=/Authorization: Bearer /p' | curl -sH @- localhost:8008/metrics`,
+      ),
       /^pgkeeper_server_program_replaced\S* 1$/m,
     );
     // This standby cannot load a new WAL receiver.

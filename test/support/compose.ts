@@ -114,9 +114,12 @@ export class ComposeProject {
   }
 
   /** The body of a page behind the published port of the dashboard. */
-  page(path: string): Promise<string> {
-    const script = `fetch(process.argv[1]).then(async (r) => { console.log(await r.text()); process.exitCode = r.ok ? 0 : 1; })`;
-    return this.box.output(process.execPath, ['-e', script, `http://127.0.0.1:8008${path}`]);
+  async page(path: string): Promise<string> {
+    const { token } = JSON.parse(
+      await this.exec(await this.master(), 'pgkeeper', 'uri', '--dashboard', '--json'),
+    );
+    const script = `fetch(process.argv[1], { headers: { authorization: 'Bearer ' + process.argv[2] } }).then(async (r) => { console.log(await r.text()); process.exitCode = r.ok ? 0 : 1; })`;
+    return this.box.output(process.execPath, ['-e', script, `http://127.0.0.1:8008${path}`, token]);
   }
 
   async answers(node: string, path: string): Promise<boolean> {

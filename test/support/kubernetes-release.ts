@@ -160,6 +160,18 @@ export class Release {
     return this.kubectl('exec', node, '--', ...command);
   }
 
+  /** As the PodMonitor gets it. */
+  async httpToken(): Promise<string> {
+    const encoded = await this.kubectl(
+      'get',
+      'secret',
+      `${this.name}-http`,
+      '-o',
+      'jsonpath={.data.http-token}',
+    );
+    return Buffer.from(encoded, 'base64').toString();
+  }
+
   async status(): Promise<ClusterStatus> {
     return JSON.parse(await this.exec(this.node(0), 'pgkeeper', 'status', '--json'));
   }

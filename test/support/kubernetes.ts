@@ -81,11 +81,12 @@ export class Kubernetes {
   }
 
   /** The body of an HTTP answer inside the sandbox. */
-  get(url: string): Promise<string> {
+  get(url: string, token = ''): Promise<string> {
     return this.box.output(process.execPath, [
       '-e',
-      'fetch(process.argv[1]).then((r) => r.text()).then(console.log)',
+      "fetch(process.argv[1], { headers: { authorization: 'Bearer ' + process.argv[2] } }).then((r) => r.text()).then(console.log)",
       url,
+      token,
     ]);
   }
 

@@ -1,4 +1,5 @@
 /** A cluster from `init` and `join` with a pool, an archive and a pager, whose findings last after seconds. */
+
 import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,6 +8,7 @@ import { freePort } from '../../src/testbed/free-port.js';
 import { until } from '../../src/testbed/until.js';
 import { shortUpkeep } from './command-line.js';
 import { ConfiguredProxy } from './configured-proxy.js';
+import { fetchWith, tokenIn } from './http-token.js';
 import { LoopbackCluster, succeeds } from './loopback-cluster.js';
 import { assertPromtoolAccepts, deployFolder } from './prometheus.js';
 import type { SetupHost } from './setup-host.js';
@@ -100,7 +102,10 @@ export class PagedCluster extends LoopbackCluster {
   }
 
   async metricsOf(host: SetupHost): Promise<string> {
-    return (await fetch(`http://127.0.0.1:${this.httpPortOf(host)}/metrics`)).text();
+    const url = `http://127.0.0.1:${this.httpPortOf(host)}/metrics`;
+    const response = await fetchWith(await tokenIn(host.data), url);
+    assert.equal(response.status, 200);
+    return response.text();
   }
 
   /** Waits until no worker has a finding, not even one that is ending. */

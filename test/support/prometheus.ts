@@ -31,15 +31,16 @@ export class TestPrometheus {
   readonly #address: string;
   readonly #child: ChildProcess;
 
-  static async start(targets: readonly string[]): Promise<TestPrometheus> {
-    return new TestPrometheus(`127.0.0.1:${await freePort('127.0.0.1')}`, targets);
+  static async start(targets: readonly string[], token: string): Promise<TestPrometheus> {
+    return new TestPrometheus(`127.0.0.1:${await freePort('127.0.0.1')}`, targets, token);
   }
 
-  private constructor(address: string, targets: readonly string[]) {
+  private constructor(address: string, targets: readonly string[], token: string) {
     this.#address = address;
     const shipped = join(deployFolder, 'prometheus');
     const configuration = readFileSync(join(shipped, 'prometheus.yml'), 'utf8')
       .replaceAll(/targets: .*/g, `targets: ${JSON.stringify(targets)}`)
+      .replaceAll('TOKEN', token)
       .replaceAll('15s', '1s');
     assert.doesNotMatch(configuration, /10\.0\.0\./, 'every example address was replaced');
     writeFileSync(join(this.#folder, 'prometheus.yml'), configuration);

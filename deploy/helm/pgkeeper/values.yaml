@@ -87,7 +87,10 @@ restore:
   targetTime: ''
 
 metrics:
-  # Adds the annotations prometheus.io/* to the nodes' pods.
+  # A Secret whose key http-token has the token for the metrics and the dashboard. By default, a token is generated.
+  # With `helm template`, as under Argo CD, give one for the PodMonitor: each rendering would make another token.
+  existingSecret: ''
+  # Adds the annotations prometheus.io/* to the nodes' pods. The job that follows them must send the token.
   annotations: true
   # Needs the Prometheus Operator.
   podMonitor:

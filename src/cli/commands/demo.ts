@@ -6,8 +6,10 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { linkWithToken, parseToken, requiringToken, tokenFileName } from '../../http/token.js';
 import { findPostgres, type PostgresInstallation } from '../../process/find-postgres.js';
 import { gateLibrary, preloadSetting } from '../../process/gate-library.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { print, printStderr, tableLines } from '../../terminal/output.js';
@@ -49,7 +51,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   const serverPorts = firstPort === null ? [] : nodeNames.map((_, i) => firstPort + i);
   const listeners = options.keep === true ? await listenersFor(nodeNames, serverPorts) : null;
   const progress = new Progress();
-  const settings: Record<string, string> = {};
+  const settings: Record<string, string> = { ...requiringToken };
   const cluster = new TestCluster({
     ...plan,
     program: process.argv[1] ?? '',
@@ -161,6 +163,16 @@ async function watchWriting(writer: Writer, progress: Progress, forMs: number): 
   }
 }
 
+/** The master's worker has made it, and the others copy it. */
+function sharedToken(cluster: TestCluster): Promise<string> {
+  return until('every node has the HTTP token', () => {
+    const tokens = cluster.nodes.map(({ server }) =>
+      parseToken(readFileOrEmpty(join(server.dataDirectory, tokenFileName))),
+    );
+    return new Set(tokens).size === 1 && (tokens[0] ?? false);
+  });
+}
+
 async function keepRunning(cluster: TestCluster, listeners: Listeners): Promise<void> {
   const [first] = cluster.nodes;
   if (first === undefined) return;
@@ -168,9 +180,11 @@ async function keepRunning(cluster: TestCluster, listeners: Listeners): Promise<
   const conninfos = cluster.nodes.map(({ server }) => server.conninfo());
   const hosts = cluster.nodes.map(({ server }) => server.host).join(',');
   const ports = cluster.nodes.map(({ server }) => server.port).join(',');
+  const token = await sharedToken(cluster);
   print(`\nThe cluster keeps running until Ctrl-C, or: kill ${process.pid}`);
   print('Watch it in a browser. Each node serves the dashboard:');
-  for (const { name } of cluster.nodes) print(`  ${name}: ${listeners.dashboardOf(name)}`);
+  for (const { name } of cluster.nodes)
+    print(`  ${name}: ${linkWithToken(listeners.dashboardOf(name), token)}`);
   print('Connect to whichever server is master:');
   print(
     `  ${existsSync(psql) ? psql : 'psql'} "host=${hosts} port=${ports} user=postgres dbname=postgres target_session_attrs=read-write"`,

@@ -39,8 +39,13 @@ export class HttpService {
   configure(wanted: ListenerOptions | null): void {
     const isSame = JSON.stringify(wanted) === JSON.stringify(this.#wanted);
     this.#wanted = wanted;
-    if (isSame) this.#restarts = this.#restarts.then(() => this.#reloadFiles());
+    if (isSame) this.#restarts = this.#restarts.then(() => this.#reloadFiles('reload'));
     else this.#restartSoon();
+  }
+
+  /** The worker has stored another token. */
+  reloadToken(): void {
+    this.#restarts = this.#restarts.then(() => this.#reloadFiles('reloadToken'));
   }
 
   /** Those of the certificates in use, which a renewed file replaces only at a reload. */
@@ -49,9 +54,9 @@ export class HttpService {
     return datesOf('http-certificate', this.#wanted?.tls?.certFile ?? '', certificates);
   }
 
-  async #reloadFiles(): Promise<void> {
+  async #reloadFiles(how: 'reload' | 'reloadToken'): Promise<void> {
     try {
-      await this.#listener?.reload();
+      await this.#listener?.[how]();
     } catch (error) {
       this.#logger.error(`the HTTP listener keeps its old certificate and token: ${messageOf(error)}`);
     }

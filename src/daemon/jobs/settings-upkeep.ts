@@ -225,6 +225,7 @@ export class SettingsUpkeep {
       overridden: overridesOf(this.#directory(), lines),
       problems,
       knowsHba: true,
+      keepsToken: true,
     };
     await this.#options.disk.updateFile(join(path, reportFileName), JSON.stringify(report));
     return problems.length === 0 && rows.every(({ name, setAt }) => report.applied[name] === setAt);

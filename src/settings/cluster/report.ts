@@ -31,6 +31,8 @@ export interface SetReport {
   readonly problems: readonly string[];
   /** Missing in the report of a 0.3.0 worker, which ignores `pgkeeper hba`. */
   readonly knowsHba?: true;
+  /** Missing in the report of a worker before 0.10.0, which does not fetch the HTTP token. */
+  readonly keepsToken?: true;
 }
 
 /** Null if the text is no report of this node. */

@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { formatConninfo } from '../../core/formats/conninfo.js';
+import { requiringToken, tokenSetting } from '../../http/token.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
@@ -49,6 +50,11 @@ export const replicationLimits: SettingValues = { max_wal_senders: '20', max_rep
 export function failoverTimeUnless(named: readonly string[]): SettingValues {
   const isChosen = named.some((name) => /^pg_keeper\.(keepalives?_|lease_ttl)/.test(name));
   return isChosen ? {} : { 'pg_keeper.keepalive_time': '1s', 'pg_keeper.keepalive_count': '5' };
+}
+
+/** The HTTP listener of a new cluster asks for the cluster's token, unless the operator has chosen. */
+export function tokenUnless(named: readonly string[]): SettingValues {
+  return named.includes(tokenSetting) ? {} : requiringToken;
 }
 
 /** A server that no package manages keeps one log file for each day of the week. */

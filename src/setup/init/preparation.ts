@@ -55,6 +55,7 @@ import {
   replicationLimits,
   settingsInBlock,
   socketFolder,
+  tokenUnless,
   weeklyLog,
   workerConninfo,
 } from '../host/server-settings.js';
@@ -224,6 +225,8 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const settings = {
     // T must stay the same on all nodes of an existing cluster.
     ...((facts?.nodes.length ?? 0) > 0 ? {} : failoverTimeUnless(named)),
+    // The scrapers of an existing cluster, also of one under Patroni, have no token yet.
+    ...((facts?.nodes.length ?? 0) > 0 || options.replacesPatroni !== undefined ? {} : tokenUnless(named)),
     ...serviceDefaults(options, named),
     ...(part.wantsAutoSync && !named.includes(autoSync) ? { [autoSync]: 'on' } : {}),
     ...inherited?.settings,

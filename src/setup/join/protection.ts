@@ -2,10 +2,12 @@
  * `pgkeeper join`: the settings that protect a node and need something on its host: TLS, the token and the
  * certificate of the HTTP listener, and the group of the socket. Each group is taken over as a whole.
  */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import { keywordOf } from '../../core/formats/conninfo.js';
+import { tokenFileName } from '../../http/token.js';
 import { readFileRules } from '../../postgres/registry/hba.js';
 import { contentHere, type PathContent } from '../../process/authentication-files.js';
 import { type FileEntry, lastValue } from '../../process/configuration-file.js';
@@ -206,8 +208,10 @@ async function listener(node: NewNode, taken: SettingValues): Promise<Protection
   const name = 'pg_keeper.http_listen';
   const address =
     clusterSettings(source.settings)[name] ?? given[name] ?? taken[name] ?? lastValue(own, name) ?? '';
-  const isClosed = missingOf(files) !== '' && parseListenAddress(address) !== null;
-  const note = `this host lacks ${missingOf(files)}, so the HTTP listener stays closed until you put that there`;
+  // The worker fetches the cluster's own token.
+  const missing = missingOf(files.filter(({ value }) => value !== tokenFileName));
+  const isClosed = missing !== '' && parseListenAddress(address) !== null;
+  const note = `this host lacks ${missing}, so the HTTP listener stays closed until you put that there`;
   return merged([using(files), { ...nothing, notes: isClosed ? [note] : [] }]);
 }
 

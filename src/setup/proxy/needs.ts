@@ -32,7 +32,7 @@ export function preparationsOf(request: ProxyRequest, found: Inspection, { pool 
   const needs: Need[] = [];
   if (found.lacksListeners)
     needs.push({
-      text: `set pg_keeper.http_listen = '${usualListener}', where HAProxy asks each node for its role; that port also serves the dashboard`,
+      text: `set pg_keeper.http_listen = '${usualListener}', where HAProxy asks each node for its role; with a token, that port also serves the dashboard`,
       make: (changes) => changes.startListeners(),
     });
   if (pool === null) return needs;

@@ -37,6 +37,7 @@ import {
   makeSocketFolder,
   settingsInBlock,
   socketFolder,
+  tokenUnless,
   weeklyLog,
   workerConninfo,
   writeSettings,
@@ -202,6 +203,7 @@ function completion(
   const all = {
     ...Object.fromEntries(defaults),
     ...failoverTimeUnless(named),
+    ...tokenUnless(named),
     ...serviceDefaults(options, named),
     ...wanted,
     ...needed,

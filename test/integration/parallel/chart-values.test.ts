@@ -56,6 +56,28 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     );
   });
 
+  test('the nodes and the PodMonitor take the HTTP token from one Secret', () => {
+    for (const [given, secret] of [
+      ["''", 'db-pgkeeper-http'],
+      ['mine', 'mine'],
+    ]) {
+      const rendered = new RenderedChart(`metrics: {existingSecret: ${given}, podMonitor: {enabled: true}}`);
+      const textOf = (kind: string): string => JSON.stringify(rendered.manifest(kind));
+      assert.ok(textOf('PodMonitor').includes(`"credentials":{"key":"http-token","name":"${secret}"}`));
+      assert.ok(textOf('StatefulSet').includes(`"optional":true,"secretName":"${secret}"`));
+      assert.equal(
+        rendered.variables('postgres')['PGKEEPER_HTTP_TOKEN_SOURCE'],
+        '/etc/pgkeeper/http/http-token',
+      );
+      assert.equal(
+        rendered.manifests.some(({ metadata }) => metadata.name === 'db-pgkeeper-http'),
+        given !== 'mine',
+      );
+    }
+    for (const values of ['image: {tag: 0.9.0}', 'auth: {existingSecret: passwords}'])
+      assert.equal(new RenderedChart(values).variables('postgres')['PGKEEPER_HTTP_TOKEN_SOURCE'], undefined);
+  });
+
   test('wrong values are refused, with the reason', () => {
     for (const [values, reason] of [
       ['replicas: 2', /replicas/],

@@ -1,10 +1,12 @@
 /** The dashboard in Chromium, through a real failover. PGKEEPER_TEST_SCREENSHOTS names a folder for pictures. */
+
 import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Page } from 'playwright-core';
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
+import { linkWithToken } from '../../../src/http/token.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { listenersFor } from '../../../src/testbed/listeners.js';
 import { chromiumPath, startBrowser } from '../../support/browser.js';
@@ -90,6 +92,7 @@ test('the dashboard', async (suite) => {
       /^default-src 'none'; script-src 'sha256-/,
     );
     await page.locator('#token:focus').waitFor();
+    await screenshot(page, 'no-token');
     await enterToken(page, 'wrong');
     await shows(page, '[role=alert]', 'refused that token');
     await screenshot(page, 'token');
@@ -113,9 +116,10 @@ test('the dashboard', async (suite) => {
   });
 
   await step('follows a failover, and says that the stopped node does not answer', async () => {
-    await onMaster.goto(`${dashboardOf('n1')}/`);
-    await enterToken(onMaster, token);
+    await onMaster.goto(linkWithToken(`${dashboardOf('n1')}/`, token));
     await shows(onMaster, '.health', 'All is well');
+    assert.equal(onMaster.url(), `${dashboardOf('n1')}/`);
+    await screenshot(onMaster, 'link');
     await made.untilAllVote('n1');
     const old = made.node('n1');
     old.worker.freeze();
@@ -132,7 +136,7 @@ test('the dashboard', async (suite) => {
     const links = await onMaster.locator('.others a').all();
     assert.deepEqual(
       await Promise.all(links.map((link) => link.getAttribute('href'))),
-      ['n2', 'n3'].map(dashboardOf),
+      ['n2', 'n3'].map((name) => linkWithToken(dashboardOf(name), token)),
     );
     await screenshot(onMaster, 'stopped');
   });

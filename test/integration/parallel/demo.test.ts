@@ -1,4 +1,5 @@
 /** The demo's output, and that it leaves nothing behind, however it ends. */
+
 import assert from 'node:assert/strict';
 import { exec } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, type Running, start } from '../../support/command-line.js';
 import { gateFolder } from '../../support/gate-module.js';
+import { fetchWith } from '../../support/http-token.js';
 import { installation } from '../../support/registry-servers.js';
 import { assertSafe } from '../../support/safety.js';
 
@@ -92,8 +94,10 @@ test('the demo', { concurrency: false }, async (suite) => {
       );
       const { stdout } = await promisify(exec)(line, { cwd: '/', env: environment() });
       assert.match(stdout, /would be promoted/);
-      const dashboard = /^ +n2: (http:\/\/127\.0\.0\.1:\d+\/ui)$/m.exec(demo.out())?.[1];
-      assert.match(await (await fetch(`${dashboard}/data`)).text(), /^\{"node":"n2".*"members"/);
+      const [, dashboard, token = ''] =
+        /^ +n2: (http:\/\/127\.0\.0\.1:\d+\/ui)#token=(\w+)$/m.exec(demo.out()) ?? [];
+      assert.equal((await fetch(`${dashboard}/data`)).status, 401);
+      assert.match(await (await fetchWith(token, `${dashboard}/data`)).text(), /^\{"node":"n2".*"members"/);
       demo.child.kill('SIGINT');
       assert.equal(await demo.ended, 1);
       assert.ok(!existsSync(folderIn(demo.out())));

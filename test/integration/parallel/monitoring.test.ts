@@ -1,13 +1,16 @@
 /** Metrics in a real Prometheus, role_command, event_command and log_format, on one cluster of three nodes. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { requiringToken } from '../../../src/http/token.js';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
+import { fetchWith, tokenIn } from '../../support/http-token.js';
 import {
   assertPromtoolAccepts,
   deployFolder,
@@ -22,16 +25,16 @@ const names = ['n1', 'n2', 'n3'];
 describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
   const addresses = new Map<string, string>();
   let three: FailoverCluster;
+  let token = '';
   let prometheus: TestPrometheus | null = null;
 
   before(async () => {
     for (const name of names) addresses.set(name, `127.0.0.1:${await freePort('127.0.0.1')}`);
-    if (isInstalled('prometheus') && isInstalled('promtool'))
-      prometheus = await TestPrometheus.start([...addresses.values()]);
     three = await FailoverCluster.create({
       nodes: 3,
       syncNames: 'ANY 1 (n1, n2, n3)',
       settings: {
+        ...requiringToken,
         archive_mode: 'on',
         archive_command: 'true',
         'pg_keeper.backup_status_file': '../last-backup',
@@ -45,6 +48,14 @@ describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
       ),
     });
     await three.untilAllVote('n1');
+    token = await tokenIn(three.node('n1').server.dataDirectory);
+    for (const address of addresses.values())
+      await until(
+        'the token is accepted',
+        async () => (await fetchWith(token, `http://${address}/config`)).ok,
+      );
+    if (isInstalled('prometheus') && isInstalled('promtool'))
+      prometheus = await TestPrometheus.start([...addresses.values()], token);
   });
 
   after(async () => {
@@ -71,7 +82,7 @@ describe('monitoring a cluster of three nodes', { concurrency: false }, () => {
   }
 
   async function scrape({ name }: TestNode): Promise<string> {
-    const response = await fetch(`http://${addresses.get(name)}/metrics`);
+    const response = await fetchWith(token, `http://${addresses.get(name)}/metrics`);
     assert.equal(response.status, 200);
     return response.text();
   }

@@ -133,7 +133,12 @@ const stateFiles = [
 ];
 const filesWithOwnRows = ['pgkeeper.guard', 'pgkeeper.set.conf', 'pgkeeper.private.conf'];
 /** A log, and files that are written only where they are needed. */
-const unneededFiles = ['pgkeeper-start.log', 'pgkeeper.slots', 'pg_wal/archive_status/.pgkeeper.probe'];
+const unneededFiles = [
+  'pgkeeper-start.log',
+  'pgkeeper.http-token',
+  'pgkeeper.slots',
+  'pg_wal/archive_status/.pgkeeper.probe',
+];
 
 const workersSql = `select from pg_stat_activity where application_name like 'pgk %'`;
 

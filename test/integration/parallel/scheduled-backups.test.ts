@@ -1,4 +1,5 @@
 /** backup_command with pgBackRest and a retention of two full backups, on two nodes. */
+
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,6 +8,7 @@ import { readProcFile } from '../../../src/process/process-stat.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
+import { fetchWith, tokenIn } from '../../support/http-token.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { PgBackRest, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import type { SetupHost } from '../../support/setup-host.js';
@@ -41,7 +43,8 @@ describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, (
     (await master.query("select message from pgkeeper.findings where topic = 'backup'"))
       .map((r) => r.message)
       .join();
-  const get = async (path: string): Promise<string> => (await fetch(url + path)).text();
+  const get = async (path: string): Promise<string> =>
+    (await fetchWith(await tokenIn(n1.data), url + path)).text();
   const labels = (): readonly string[] =>
     readdirSync(join(backups.repository, 'backup/main')).filter((name) => /^\d/.test(name));
   const toolPids = (): readonly string[] =>

@@ -34,6 +34,12 @@ labels:
 {{ .Values.auth.existingSecret | default (include "pgkeeper.name" .) }}
 {{- end -}}
 
+{{/* Empty if the master makes the token. With auth.existingSecret, each rendering should be the same, so only a PodMonitor gets a random one. */}}
+{{- define "pgkeeper.tokenSecret" -}}
+{{- $isMade := or (not .Values.auth.existingSecret) .Values.metrics.podMonitor.enabled -}}
+{{ .Values.metrics.existingSecret | default (ternary (printf "%s-http" (include "pgkeeper.name" .)) "" (not (not $isMade))) }}
+{{- end -}}
+
 {{/* The Secret of a restored release has no password for postgres, and a generated Secret cannot change. */}}
 {{- define "pgkeeper.hasSuperuserPassword" -}}
 {{- $secret := lookup "v1" "Secret" .Release.Namespace (include "pgkeeper.secret" .) -}}

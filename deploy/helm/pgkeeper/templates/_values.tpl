@@ -42,6 +42,7 @@ A section is missing if its key was left empty, or if --reuse-values took the de
 {{- include "pgkeeper.makeText" (list $values "startEmpty") }}
 {{- $_ := set $values "startEmpty" ($values.startEmpty | default "") }}
 {{- include "pgkeeper.makeText" (list $values.tls "existingSecret") }}
+{{- include "pgkeeper.makeText" (list $values.metrics "existingSecret") }}
 {{- include "pgkeeper.makeText" (list $values.serviceAccount "name") }}
 {{- end -}}
 

@@ -1,5 +1,6 @@
 {{- include "pgkeeper.normalize" . -}}
 {{- $name := include "pgkeeper.name" . }}
+{{- $token := include "pgkeeper.tokenSecret" . }}
 {{- $tls := .Values.tls.existingSecret }}
 {{- $usesRepository := include "pgkeeper.usesRepository" . }}
 {{- define "pgkeeper.serverMounts" -}}
@@ -99,6 +100,10 @@ spec:
             - {name: PGKEEPER_BACKUP_STATUS_FILE, value: {{ $statusFile }}}
             {{- end }}
             {{- end }}
+            {{- /* An image before 0.10.0 would warn of this variable. */}}
+            {{- if and $token (not (regexMatch "^v?0\\.[4-9]($|[-._@])" (.Values.image.tag | default ""))) }}
+            - {name: PGKEEPER_HTTP_TOKEN_SOURCE, value: /etc/pgkeeper/http/http-token}
+            {{- end }}
             {{- if .Values.tls.verifyNodes }}
             - {name: PGKEEPER_PEER_CA_FILE, value: /etc/pgkeeper/tls/ca.crt}
             {{- end }}
@@ -162,6 +167,9 @@ spec:
             {{- include "pgkeeper.serverMounts" . | nindent 12 }}
             - {name: shared-memory, mountPath: /dev/shm}
             - {name: passwords, mountPath: /etc/pgkeeper/passwords}
+            {{- if $token }}
+            - {name: http-token, mountPath: /etc/pgkeeper/http}
+            {{- end }}
             {{- if .Values.pooler.enabled }}
             - {name: pool-password, mountPath: /etc/pgkeeper/pool}
             {{- end }}
@@ -211,6 +219,15 @@ spec:
         - {name: configuration, configMap: {name: {{ $name }}}}
         # 288 is the mode 0440.
         - {name: passwords, secret: {secretName: {{ include "pgkeeper.secret" . | quote }}, defaultMode: 288}}
+        {{- /* A missing token must not keep a node from starting. */}}
+        {{- if $token }}
+        - name: http-token
+          secret:
+            secretName: {{ quote $token }}
+            items: [{key: http-token, path: http-token}]
+            defaultMode: 288
+            optional: true
+        {{- end }}
         {{- /* A pod of this revision may still start after an upgrade has removed the pools. */}}
         {{- if .Values.pooler.enabled }}
         {{- include "pgkeeper.poolPasswordVolume" (list . true) | nindent 8 }}

@@ -14,4 +14,6 @@ spec:
       {{- include "pgkeeper.selector" (list . "node") | nindent 6 }}
   podMetricsEndpoints:
     - port: http
+      authorization:
+        credentials: {name: {{ include "pgkeeper.tokenSecret" . | quote }}, key: http-token}
 {{- end }}

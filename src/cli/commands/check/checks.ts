@@ -26,6 +26,7 @@ import { missingPartFindings } from './missing/missing.js';
 import { poolLoginFindings } from './missing/pool-login.js';
 import { unitFileFindings } from './missing/unit-files.js';
 import { nextStartFindings, startWarning } from './next-start.js';
+import { openListenerFindings } from './open-listeners.js';
 import type { Peers } from './peers.js';
 import { poolSafetyFindings } from './pool-safety.js';
 import { poolTlsFindings } from './pool-tls.js';
@@ -217,6 +218,12 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
   onMaster(({ settings, session, cluster }) => poolSafetyFindings(settings, session, cluster)),
   // Advice only.
   { worker: 'never', run: ({ name, session }) => publicationFindings(name, session.client) },
+  // An upgrade must raise no alert, so the workers leave this out.
+  {
+    worker: 'never',
+    run: ({ cluster, name, settings }) =>
+      openListenerFindings(cluster, settings.settings?.http?.tokenFile ? name : null),
+  },
 ];
 
 /** Runs them one after the other, because they share a session. */

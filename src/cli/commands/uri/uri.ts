@@ -16,6 +16,7 @@ import { portOf } from '../../../setup/proxy/options.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
+import { printDashboard } from './dashboard.js';
 import {
   type Driver,
   type DriverForm,
@@ -36,6 +37,7 @@ export interface UriOptions extends ConnectionOptions {
   readonly pools?: boolean;
   /** HAProxy's write port. */
   readonly haproxy?: string;
+  readonly dashboard?: string | true;
   readonly reads?: boolean;
   readonly replicas?: boolean;
   readonly targetSessionAttrs: SessionAttrs;
@@ -45,6 +47,13 @@ export interface UriOptions extends ConnectionOptions {
 }
 
 export async function runUri(options: UriOptions): Promise<ExitCode> {
+  const { dashboard } = options;
+  if (dashboard !== undefined) {
+    await withSession(conninfoOf(options), (session) =>
+      printDashboard(session, dashboard === true ? null : dashboard, options.json === true),
+    );
+    return exitCodes.done;
+  }
   if (options.clientUser === '' || options.clientDbname === '')
     throw wrongUsage('--client-user and --client-dbname must not be empty');
   const { driver, connectTimeout, haproxy } = options;

@@ -1,20 +1,25 @@
 /** Makes one change of settings: has every worker check it, stores it, and waits until they have applied it. */
 
+import { basename } from 'node:path';
 import { isSameDesiredSync, namesNobody, resolveDesiredSync } from '../../../core/replication/sync-plan.js';
+import { requiringToken, tokenFileName, tokenSetting } from '../../../http/token.js';
 import {
   type Changes,
   readStoredSettings,
   storeChanges,
 } from '../../../postgres/registry/cluster-settings.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
+import { parseListenAddress } from '../../../settings/http.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';
+import { hasListener, tokenFileOf } from '../../polls/listeners.js';
 import { nodesIgnoringZones } from '../../polls/zones.js';
 import { refuseAbsentNodes, validateOnNodes } from '../change-procedure.js';
 import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../node-answers.js';
+import { tokenObstacles } from './http-token.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
 import { retakeVotes } from './retake-votes.js';
 import {
@@ -37,13 +42,33 @@ export interface Change {
 }
 
 /** Returns warnings. */
-export async function makeChange(change: Change): Promise<readonly string[]> {
-  const checked = await validateSettingsOnNodes(change);
+export async function makeChange(given: Change): Promise<readonly string[]> {
+  const checked = await validateSettingsOnNodes(given);
+  const change = await withToken(given, checked);
   const warnings: string[] = [];
   if (changesTiming(change.changes)) warnings.push(...(await changeTiming(change, checked.nodes)));
   else await store(change, change.changes);
   if (Object.hasOwn(change.changes, standbyNames)) warnings.push(...(await followStandbyNames(change)));
   return warnings;
+}
+
+/** The first listener of a cluster asks for the token, unless the change or a node has a value for it. */
+async function withToken(change: Change, checked: Answers): Promise<Change> {
+  const { answers, changes } = change;
+  const opens =
+    parseListenAddress(changes['pg_keeper.http_listen'] ?? '') !== null &&
+    !Object.hasOwn(changes, tokenSetting) &&
+    !checked.cluster.nodes.some((node) => hasListener(node) || tokenFileOf(node) !== null);
+  if (!opens && basename(changes[tokenSetting] ?? '') !== tokenFileName) return change;
+  const obstacles = await tokenObstacles(answers, checked);
+  if (obstacles.length === 0) {
+    if (opens) printStderr('the dashboard and the metrics need a token; pgkeeper uri --dashboard prints it');
+    return { ...change, changes: { ...requiringToken, ...changes } };
+  }
+  if (!opens) throw refusal(exitCodes.refused, obstacles);
+  const way = `Or turn the listener on without a token: pgkeeper set 'pg_keeper.http_listen=${changes['pg_keeper.http_listen']}' ${tokenSetting}=`;
+  const { message, hints } = refusal(exitCodes.refused, obstacles);
+  throw new CommandFailure(exitCodes.refused, message, [...hints, way]);
 }
 
 const subject = 'the change';

@@ -35,7 +35,8 @@ export function banner(session: Session): View {
   );
 }
 
-function silenceDetails({ silence, overview, dashboards }: Session): Content {
+function silenceDetails(session: Session): Content {
+  const { silence, overview, dashboards } = session;
   if (silence === null) return null;
   const others = [...dashboards].filter(([name]) => name !== overview?.node);
   return [
@@ -49,7 +50,7 @@ function silenceDetails({ silence, overview, dashboards }: Session): Content {
       'p.others',
       {},
       others.length === 0 ? 'Run pgkeeper status on another node.' : 'Open the dashboard of ',
-      others.map(([name, href]) => h('a', { key: name, href }, name)),
+      others.map(([name, href]) => h('a', { key: name, href: session.linkTo(href) }, name)),
     ),
   ];
 }

@@ -35,6 +35,8 @@ export class Session {
   }
 
   start(): void {
+    this.#takeTokenOfLink();
+    addEventListener('hashchange', () => this.#takeTokenOfLink());
     this.#repeat(() => this.#pollOverview());
     this.#repeat(() => this.#pollHistory());
     this.#repeat(() => this.#pollLag());
@@ -45,6 +47,19 @@ export class Session {
     remember('sessionStorage', 'token', token);
     this.tokenRequest = null;
     this.#onChange();
+  }
+
+  /** Each node has its own origin, and so does not know the token of this tab. */
+  linkTo(dashboard: string): string {
+    return this.#token === null ? dashboard : `${dashboard}#token=${encodeURIComponent(this.#token)}`;
+  }
+
+  /** The token leaves the address bar, so that a copied address or a shared screen does not have it. */
+  #takeTokenOfLink(): void {
+    const token = new URLSearchParams(location.hash.slice(1)).get('token');
+    if (token === null) return;
+    window.history.replaceState(null, '', location.pathname + location.search);
+    if (/^[!-~]+$/.test(token)) this.useToken(token);
   }
 
   useRange(range: LagRange): void {

@@ -1,4 +1,4 @@
-/** Asks for the token of http_token_file. */
+/** Asks for the HTTP token. */
 import { h, type View } from './dom.js';
 import { panel } from './parts.js';
 import type { Session } from './session.js';
@@ -15,7 +15,9 @@ export function tokenForm(session: Session): View {
     h(
       'p.note',
       {},
-      'It is in the file that pg_keeper.http_token_file names. This tab keeps it until you close it.',
+      'On a node, run ',
+      h('code', {}, 'pgkeeper uri --dashboard'),
+      ' and open the link that it prints. Or paste the token here. This tab keeps the token until you close it.',
     ),
     h(
       'form',

@@ -1,0 +1,89 @@
+/**
+ * Keeps the cluster's HTTP token in the data directory. The master makes it, and the other nodes copy the master's.
+ * That also happens while the listener asks for no token, so that scrapers can get it before they need it.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { newToken, parseToken, tokenFileName } from '../../http/token.js';
+import type { Logger } from '../../logging.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
+import { hasCode } from '../../process/files/access.js';
+import { replaceFileAsync } from '../../process/files/durable-async.js';
+import type { Settings } from '../../settings/settings.js';
+import { maskedMessageOf } from '../../text/error-text.js';
+import type { Next } from './scheduler.js';
+import type { Situation } from './situation.js';
+
+export const httpTokenEveryMs = 30_000;
+const timeoutMs = 3000;
+
+export interface HttpTokenOptions {
+  readonly settings: () => Settings;
+  readonly situation: () => Situation;
+  readonly logger: Logger;
+  readonly masterConninfo: () => string | null;
+  readonly onHttpToken: () => void;
+}
+
+export class HttpToken {
+  readonly #options: HttpTokenOptions;
+  #announced: string | null = null;
+
+  constructor(options: HttpTokenOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<Next> {
+    const { settings, situation, logger, onHttpToken } = this.#options;
+    const { http, dataDirectory } = settings();
+    if (http === null || dataDirectory === null) return 'idle';
+    const path = join(dataDirectory, tokenFileName);
+    if (http.tokenFile !== null && http.tokenFile !== path) return 'idle';
+    // A rewind or a copy may be changing the files.
+    if (!situation().isServing || !situation().isCalm) return 'busy';
+    const own = parseToken(await readFile(path, 'utf8').catch(nullIfMissing));
+    const token = (await this.#wanted(own)) ?? own;
+    if (token === null) return http.tokenFile === null ? 'idle' : 'busy';
+    if (token !== own) {
+      if (!situation().isServing) return 'busy';
+      await replaceFileAsync(path, `${token}\n`);
+      logger.info(`the HTTP token is stored in ${path}`);
+    }
+    if (token !== this.#announced) onHttpToken();
+    this.#announced = token;
+    return 'idle';
+  }
+
+  /** Null while the master has none, or does not answer. */
+  async #wanted(own: string | null): Promise<string | null> {
+    const { settings, situation, logger, masterConninfo } = this.#options;
+    const source = settings().httpTokenSource;
+    if (source !== '') {
+      const given = parseToken(await readFile(source, 'utf8'));
+      if (given === null) throw new Error(`${source} must hold one token of printable ASCII characters`);
+      return given;
+    }
+    if (situation().isMaster) return own ?? newToken();
+    const master = masterConninfo();
+    if (master === null) return null;
+    return tokenOn(master).catch((error: unknown) => {
+      logger.debug(`cannot read the master's HTTP token: ${maskedMessageOf(error)}`);
+      return null;
+    });
+  }
+}
+
+function nullIfMissing(error: unknown): null {
+  if (hasCode(error, 'ENOENT')) return null;
+  throw error;
+}
+
+function tokenOn(conninfo: string): Promise<string | null> {
+  const sql = `select pg_read_binary_file('${tokenFileName}', 0, 8192, true) as bytes`;
+  return withClient(
+    conninfo,
+    { applicationName: 'pgkeeper token', connectTimeoutMs: timeoutMs },
+    async (client) =>
+      parseToken((await queryWithTimeout(client, sql, [], timeoutMs)).rows[0]?.bytes?.toString() ?? null),
+  );
+}
