@@ -47,7 +47,7 @@ MODULE_big = pg_keeper
 PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
 OBJS       = src/callbacks.o src/cancel.o src/commit.o src/distinct_standbys.o src/gate.o src/irreversible.o src/mark.o src/permit.o src/permit_order.o \
              src/pg_keeper.o src/pool_carrier.o src/pool_columns.o src/pool_refusals.o src/pool_session.o src/pool_settings.o \
-             src/pool_statements.o src/pool_variables.o src/progress.o src/registry.o src/restore_command.o \
+             src/pool_statements.o src/pool_variables.o src/progress.o src/proxy_logins.o src/registry.o src/restore_command.o \
              src/secret_settings.o src/secret_tables.o src/senders.o src/settings.o \
              src/same_history.o src/spent.o src/standby_names.o src/standby_start.o src/starvation.o src/subscription.o src/watcher.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"

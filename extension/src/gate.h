@@ -87,6 +87,9 @@ extern bool registry_gives_way;
 extern void RegistryNoteStatement(Node *stmt);
 extern void RegistryRefuseOtherWrites(void);
 
+/* proxy_logins.c */
+extern void GateGuardProxyLogins(void);
+
 /* restore_command.c */
 extern void GateGuardRestoreCommand(void);
 

@@ -295,6 +295,7 @@ _PG_init(void)
 	GateWatchSenderNames();
 	GateWatchWalReceiver();
 	GateGuardRestoreCommand();
+	GateGuardProxyLogins();
 	WatcherOpenLibrary();
 
 #if PG_VERSION_NUM >= 150000

@@ -45,6 +45,7 @@ export const testsOfFolders = {
     'haproxy',
     'haproxy-routing',
     'haproxy-last-release',
+    'proxy-logins',
     'last-master',
     'proxy-second-day',
     'proxy-install',

@@ -205,7 +205,7 @@ export class Daemon {
         version: programVersion(),
         hasPatroniMetrics: () => this.settings.patroniMetrics,
         onRoleCheck: (asked) => {
-          this.#jobs.parts.proxies.lists.add(asked, performance.now());
+          this.#jobs.onRoleCheck(asked);
           this.#routing.askers.add(asked, performance.now());
         },
         tally,

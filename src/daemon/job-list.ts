@@ -5,6 +5,7 @@
 
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
+import type { RoleRequest } from '../http/route.js';
 import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
 import { backupPayload } from '../postgres/upkeep/backups.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
@@ -93,6 +94,11 @@ export class JobList {
     void this.parts.logins.publish().then(() => this.parts.diagnosis.refresh());
   }
 
+  onRoleCheck(asked: Pick<RoleRequest, 'query' | 'address'>): void {
+    const isNew = this.parts.proxies.lists.add(asked, performance.now());
+    if (isNew) this.#options.scheduler.wake('proxy-addresses', 0);
+  }
+
   onNotification(payload: string): void {
     if (payload === backupPayload) this.parts.backups.refresh();
   }
@@ -116,6 +122,8 @@ export class JobList {
     this.parts.logins.soon();
     this.parts.diskUsage.onReload();
     this.parts.readiness.onReload();
+    this.parts.proxyAddresses.onReload();
+    this.#options.scheduler.wake('proxy-addresses', 0);
     this.#options.scheduler.wake('own-files', soonMs);
     this.#options.scheduler.wake('http-token', 0);
     this.#options.scheduler.wake('proxy-updates', soonMs);
@@ -408,6 +416,16 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       everyMs: proxyWatchMs,
       run: () => parts.proxies.run(),
       stop: () => parts.proxies.stop(),
+    },
+    {
+      name: 'proxy-addresses',
+      // A new proxy's clients could get in by its address until this job has run.
+      isFixed: true,
+      first: soonMs,
+      everyMs: upkeepMs,
+      // A rewind or a copy may be changing the files.
+      when: () => situation().isServing && situation().state.name !== 'standby:electing',
+      run: (withSession) => parts.proxyAddresses.run(withSession),
     },
     {
       name: 'password',

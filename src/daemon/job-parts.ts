@@ -50,6 +50,7 @@ import { OwnFiles } from './jobs/own-files.js';
 import { PasswordWatch } from './jobs/password-watch.js';
 import { PoolClosing } from './jobs/pool-closing/pool-closing.js';
 import { PromotionWatch } from './jobs/promotion-watch.js';
+import { ProxyAddresses } from './jobs/proxy-addresses.js';
 import { ProxyWatch } from './jobs/proxy-watch.js';
 import { ReadinessWatch } from './jobs/readiness/readiness-watch.js';
 import { RebuildService } from './jobs/rebuild-service.js';
@@ -112,6 +113,7 @@ export type JobName =
   | 'logins'
   | 'readiness'
   | 'proxies'
+  | 'proxy-addresses'
   | 'password'
   | 'diagnosis'
   | 'findings'
@@ -192,6 +194,7 @@ export interface Parts {
   readonly streaming: StreamingWatch;
   readonly promotion: PromotionWatch;
   readonly proxies: ProxyWatch;
+  readonly proxyAddresses: ProxyAddresses;
   readonly logins: LoginWatch;
   readonly readiness: ReadinessWatch;
   readonly diagnosis: DiagnosisPublisher;
@@ -394,6 +397,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       poolsNeedingModule: () => parts.pools.needingModule,
       onChange: () => void parts.logins.publish(),
     }),
+    proxyAddresses: new ProxyAddresses({ ...common, lists: () => parts.proxies.lists }),
     readiness: new ReadinessWatch({
       ...common,
       registry: () => worker.registry,

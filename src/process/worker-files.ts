@@ -74,6 +74,7 @@ export const workerFiles: Readonly<Record<string, FileRules>> = {
   'pgkeeper.pending': rules('by-kind', 'skip', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgkeeper.private.conf': rules('keep', 'copy', 'keep', 'keep', 'keep', 'keep', 'count'),
   'pgkeeper.probe': rules('lose', 'copy', 'keep', 'remove', 'keep', 'remove', 'ignore'),
+  'pgkeeper.proxies': rules('keep', 'copy', 'keep', 'remove', 'keep', 'remove', 'ignore'),
   'pgkeeper.relocate': rules('lose', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgkeeper.restored': rules('lose', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),
   'pgkeeper.run.ca': rules('keep', 'copy', 'keep', 'remove', 'keep', 'keep', 'count'),

@@ -17,6 +17,7 @@ import { workerRole } from '../setup/host/password.js';
 import { createRegistry } from '../setup/init/init.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { wordOf } from '../text/authentication-lines.js';
+import { secretOddity } from '../text/secret-oddity.js';
 import type { Programs } from './node-files.js';
 import { initdbMethods, officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
@@ -78,6 +79,12 @@ function lookUpAccount(givenPassword: string | undefined): Account {
   const user = officialVariable('POSTGRES_USER') ?? 'postgres';
   if (user === workerRole) throw wrongUsage(`POSTGRES_USER: the role ${workerRole} belongs to the workers`);
   const password = officialVariable('POSTGRES_PASSWORD', givenPassword);
+  const file = process.env['POSTGRES_PASSWORD_FILE'];
+  const oddity = file ? secretOddity(password ?? '') : null;
+  if (oddity !== null)
+    throw wrongUsage(`POSTGRES_PASSWORD_FILE: ${file} ${oddity}`, [
+      'Put only the password into the file. If the password itself looks like that, give it in POSTGRES_PASSWORD.',
+    ]);
   return { user, database: officialVariable('POSTGRES_DB') ?? user, password };
 }
 

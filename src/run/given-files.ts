@@ -1,11 +1,12 @@
 /** Reads and tries the settings and client rules that `pgkeeper run` was given. The two are judged apart. */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '../logging.js';
 import { readConfigurationFile } from '../process/configuration-file.js';
-import { reservedNameProblem } from '../settings/cluster/names.js';
+import { reservedNameProblem, sizeProblem } from '../settings/cluster/names.js';
 import { isOn } from '../settings/cluster/needs.js';
 import { testLoad } from '../settings/hba/test-load.js';
+import { givenTextProblems, maxRuleBytes } from '../settings/hba/text-problems.js';
 import { parseSetting, settingsTable } from '../settings/settings.js';
 import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
 import { fileText } from '../setup/host/marked-block.js';
@@ -34,11 +35,18 @@ const methodVariable = 'POSTGRES_HOST_AUTH_METHOD';
 const fixedNames =
   /^(port|data_directory|(config|hba|ident)_file|pg_keeper\.(node_name|conninfo|data_directory))$/;
 
+function refuseHugeFile(flag: string, path: string): void {
+  if ((statSync(path, { throwIfNoEntry: false })?.size ?? 0) > maxRuleBytes)
+    throw wrongUsage(`${flag} ${path} is larger than the limit of ${maxRuleBytes / 1024} kB; shorten it`);
+}
+
 export function readSettings(options: RunOptions): GivenSettings {
   const { settingsFile } = options;
+  if (settingsFile !== undefined) refuseHugeFile('--settings-file', settingsFile);
   const { entries, problems } =
     settingsFile === undefined ? { entries: [], problems: [] } : readConfigurationFile(settingsFile);
-  if (problems.length > 0) throw wrongUsage(`--settings-file: ${problems.join('; ')}`);
+  const all = [...problems, ...entries.flatMap(({ name, value }) => sizeProblem(name, value) ?? [])];
+  if (all.length > 0) throw wrongUsage(`--settings-file: ${all.join('; ')}`);
   return withFlags(Object.fromEntries(entries.map(({ name, value }) => [name, value])), options);
 }
 
@@ -60,8 +68,13 @@ function withFlags(inFile: SettingValues, { settings, malformedSet }: RunOptions
 }
 
 export function readRules({ hbaFile }: RunOptions): string {
-  if (hbaFile !== undefined && !existsSync(hbaFile)) throw wrongUsage(`--hba-file ${hbaFile} does not exist`);
-  return hbaFile === undefined ? '' : fileText(hbaFile);
+  if (hbaFile === undefined) return '';
+  if (!existsSync(hbaFile)) throw wrongUsage(`--hba-file ${hbaFile} does not exist`);
+  refuseHugeFile('--hba-file', hbaFile);
+  const rules = fileText(hbaFile);
+  const problems = givenTextProblems(rules);
+  if (problems.length > 0) throw wrongUsage(`--hba-file: ${problems.join('; ')}`);
+  return rules;
 }
 
 export function readNodeFiles(options: RunOptions): NodeFiles {

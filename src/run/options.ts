@@ -11,7 +11,7 @@ import { checkedNetwork } from '../setup/host/address.js';
 import { nodeRequestOf, type SettingValues, type SetupOptions } from '../setup/host/options.js';
 import { parseTargetTime } from '../setup/restore/target-time.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
-import { passwordInFile } from '../terminal/given-password.js';
+import { lastingPasswordInFile } from '../terminal/given-password.js';
 import { parseDuration } from '../text/duration.js';
 import { messageOf } from '../text/error-text.js';
 import { parseBoolean } from '../text/setting-values.js';
@@ -165,7 +165,7 @@ export async function resolveRunOptions(flags: RunFlags, env: NodeJS.ProcessEnv)
     createOnRequest,
     acceptDataLoss,
     malformedSet,
-    password: passwordInFile(passwordFile),
+    password: lastingPasswordInFile(passwordFile),
     superuserPassword: env['POSTGRES_PASSWORD'],
     mayCreate: flags.create && !noCreate,
     networks: networks.length > 0 ? networks : ['0.0.0.0/0', '::/0'],

@@ -13,7 +13,7 @@ import { workerLogin } from '../process/worker-login.js';
 import { fileText } from '../setup/host/marked-block.js';
 import { mayWrite, ownerFor } from '../setup/host/owner.js';
 import { storedPassword, storePassword, validateNewPassword, workerRole } from '../setup/host/password.js';
-import { passwordInFile } from '../terminal/given-password.js';
+import { lastingPasswordInFile } from '../terminal/given-password.js';
 import type { RunOptions } from './options.js';
 import { type Peer, peerText } from './peer-list.js';
 import { askPeers, type PeerAnswer, runningIn } from './peers.js';
@@ -166,7 +166,7 @@ export class NodePassword {
       topic: 'password',
       fix: `put the password that the role ${workerRole} has into --password-file, or give the role that of the file with ALTER ROLE`,
       perform: async () => {
-        const given = passwordInFile(passwordFile);
+        const given = lastingPasswordInFile(passwordFile);
         const hasPeerChanged = await this.#hasPeerChanged();
         if (given === this.#settled && !hasPeerChanged) return;
         // Each refused login is logged, and may count towards a lockout. So the new password waits until the old one fails.

@@ -15,7 +15,7 @@ import { planRestore, reportRestore } from '../setup/restore/init-from-backup.js
 import { prepareRestore } from '../setup/restore/preparation.js';
 import { readRestored } from '../setup/restore/restore.js';
 import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
-import { passwordInFile } from '../terminal/given-password.js';
+import { lastingPasswordInFile } from '../terminal/given-password.js';
 import { runtimePath } from '../terminal/runtime-path.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
 import { watchRepository } from './backup-repository.js';
@@ -59,7 +59,7 @@ export async function createOrJoin(run: Run, hasSeenData: boolean): Promise<void
     for (let hasSeen = hasSeenData; ; await delay(pollMs, null, { signal: stop })) {
       const answers = await askPeers(othersOf(options), {
         ...options,
-        password: passwordInFile(options.passwordFile),
+        password: lastingPasswordInFile(options.passwordFile),
       });
       hasSeen ||= showsData(answers);
       const step = firstStep(facts, answers, hasSeen);

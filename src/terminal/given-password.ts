@@ -3,8 +3,10 @@
 import { closeSync, fstatSync, readFileSync } from 'node:fs';
 import { withoutByteOrderMark } from '../text/byte-order-mark.js';
 import { messageOf } from '../text/error-text.js';
+import { secretOddity } from '../text/secret-oddity.js';
 import { wrongUsage } from './exit-codes.js';
 import { openGivenFile } from './given-files.js';
+import { printStderr } from './output.js';
 import { promptForPassword } from './password-prompt.js';
 
 const longestPassword = 1000;
@@ -21,13 +23,41 @@ export function passwordInFile(
   hintsIfMissing: readonly string[] = [],
   flag = '--password-file',
 ): string {
-  const [line = ''] = withoutByteOrderMark(bytesIn(file, hintsIfMissing, flag).toString()).split(/\r?\n/);
+  const { password, oddity } = readPassword(file, hintsIfMissing, flag);
+  if (oddity !== null)
+    throw wrongUsage(`${flag} ${file} ${oddity}`, [
+      'Put only the password on the first line.',
+      'If the password itself looks like that, write *:*:*:pgkeeper: before it, and a backslash before each backslash.',
+    ]);
+  return checked(password, `${flag} ${file}`);
+}
+
+const warned = new Set<string>();
+
+/** For the file that a container reads at every start. An odd line may be the password in use, so it only warns, once. */
+export function lastingPasswordInFile(file: string, flag = '--password-file'): string {
+  const { password, oddity } = readPassword(file, [], flag);
+  const warning = `warning: ${flag} ${file} ${oddity}; its whole first line counts as the password`;
+  if (oddity !== null && !warned.has(warning)) printStderr(warning);
+  warned.add(warning);
+  return checked(password, `${flag} ${file}`);
+}
+
+function readPassword(
+  file: string,
+  hintsIfMissing: readonly string[],
+  flag: string,
+): { readonly password: string; readonly oddity: string | null } {
+  const text = withoutByteOrderMark(bytesIn(file, hintsIfMissing, flag).toString());
+  const [line = ''] = text.split(/\r?\n/);
   if (line === '# BEGIN pgkeeper password')
     throw wrongUsage(`${flag} ${file} was copied during a change of the password`, [
       'Give a file with only the new password.',
     ]);
-  const password = /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1') ?? line;
-  return checked(password, `${flag} ${file}`);
+  const exact = /^\*:\*:\*:[^:]+:(.*)$/.exec(line)?.[1]?.replace(/\\(.)/g, '$1');
+  return exact === undefined
+    ? { password: line, oddity: secretOddity(text) }
+    : { password: exact, oddity: null };
 }
 
 /** The content of a small file that the user has named with `flag`. */

@@ -34,15 +34,18 @@ export class ProxyLists {
     return [...this.#proxies.values()];
   }
 
-  add({ query, address: source }: Pick<RoleRequest, 'query' | 'address'>, now: number): void {
+  /** Returns true for a proxy that was not known. */
+  add({ query, address: source }: Pick<RoleRequest, 'query' | 'address'>, now: number): boolean {
     const [name, nodes, host] = [query.get('proxy'), query.get('nodes'), query.get('host')];
-    if (name === null || nodes === null || !isWord(name)) return;
+    if (name === null || nodes === null || !isWord(name)) return false;
     const address = source.replace(/^::ffff:/, '');
     const process = host !== null && isWord(host) ? { host, pid: query.get('pid') ?? '' } : null;
     const key = `${name} ${address} ${process?.host ?? ''}`;
     const alive = query.get('alive') ?? '';
-    if (this.#proxies.size < maxProxies || this.#proxies.has(key))
-      this.#proxies.set(key, { key, name, address, process, nodes, alive, seenAt: now });
+    const isNew = !this.#proxies.has(key);
+    if (isNew && this.#proxies.size >= maxProxies) return false;
+    this.#proxies.set(key, { key, name, address, process, nodes, alive, seenAt: now });
+    return isNew;
   }
 
   forgetSilent(now: number): void {

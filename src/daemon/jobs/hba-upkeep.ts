@@ -16,6 +16,7 @@ import { canReadHba, readHbaServer, readStoredRules, type StoredRules } from '..
 import type { DataDirectory } from '../../process/data-directory.js';
 import type { Disk } from '../../process/disk/disk.js';
 import { textOfBytes } from '../../process/raw-text.js';
+import { withLending } from '../../proxy/new-lending.js';
 import { parseReport } from '../../settings/cluster/report.js';
 import { readFileIfExists } from '../../settings/cluster/set-file.js';
 import { findPostgresProgram } from '../../settings/cluster/validate.js';
@@ -108,8 +109,9 @@ export class HbaUpkeep {
     const warning = `the rules of pgkeeper hba are not applied on this node: ${progress.problems.join('; ')}`;
     this.#options.warnings.warn('hba', progress.problems.length > 0 ? warning : '');
     if (trial !== null && trial.setAt !== this.#trial?.setAt) {
+      const [text, consoles] = [textOfBytes(trial.rules), this.#options.settings().pgbouncer];
       const verdict = await this.#node(client)
-        .then((node) => validateRules(textOfBytes(trial.rules), node, this.#options.settings().pgbouncer))
+        .then(async (node) => withLending(await validateRules(text, node, consoles), text, node, consoles))
         .catch((error: unknown) =>
           refusedVerdict([`the worker could not check the rules: ${messageOf(error)}`]),
         );

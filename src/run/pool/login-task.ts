@@ -4,7 +4,7 @@ import { fetchPoolPassword, installPoolLogin, poolRole } from '../../postgres/up
 import { isUpgrading } from '../../process/upgrade-journal.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { isRunning, isStandby } from '../../setup/node/local-server.js';
-import { passwordInFile } from '../../terminal/given-password.js';
+import { lastingPasswordInFile } from '../../terminal/given-password.js';
 import type { Run } from '../context.js';
 import type { RunOptions } from '../options.js';
 import { asSuperuser } from '../superuser.js';
@@ -12,7 +12,7 @@ import type { PeriodicTask } from '../tasks.js';
 
 /** Null while the file is missing. A pool may write it at its first start. */
 export function givenPoolPassword({ poolPasswordFile: file }: RunOptions): string | null {
-  return file === undefined || !existsSync(file) ? null : passwordInFile(file, [], '--pool-password-file');
+  return file === undefined || !existsSync(file) ? null : lastingPasswordInFile(file, '--pool-password-file');
 }
 
 /** The password that the workers use, or null. */

@@ -18,7 +18,7 @@ import {
 import { openFilesFor } from '../../proxy/pool-limits.js';
 import { iniSettings } from '../../proxy/pool-reload.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { passwordInFile } from '../../terminal/given-password.js';
+import { lastingPasswordInFile } from '../../terminal/given-password.js';
 import { messageOf } from '../../text/error-text.js';
 import { markWhileClosed } from './closed-mark.js';
 import { dropLostClients } from './lost-clients.js';
@@ -88,7 +88,7 @@ function followerOf(flags: PoolFlags, folder: string): () => boolean {
   const { certFile, keyFile, serverCaFile } = tlsOf(flags) ?? {};
   let loaded = '';
   return () => {
-    const userlist = formatUserlist(passwordInFile(flags.passwordFile));
+    const userlist = formatUserlist(lastingPasswordInFile(flags.passwordFile));
     const present = [
       userlist,
       ...[certFile, keyFile, serverCaFile].map((file) => file && readFileOrEmpty(file)),

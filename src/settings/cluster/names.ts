@@ -69,6 +69,15 @@ export function nameProblem(name: string): string | null {
   return name.startsWith(keeperPrefix) ? null : `there is no setting ${name}; write ${keeperPrefix}${own}`;
 }
 
+const maxValueBytes = 8 * 1024;
+
+/** For a value that the user gives now. One that is stored already stays valid. */
+export function sizeProblem(name: string, value: string): string | null {
+  const bytes = Buffer.byteLength(value);
+  if (bytes <= maxValueBytes) return null;
+  return `the value of ${name} has ${bytes} bytes, and the limit is ${maxValueBytes}; shorten it, or put a long command into a script`;
+}
+
 /** Why no cluster can run with this value, or null. Each host checks the rest (validate.ts). */
 export function valueProblem(name: string, value: string): string | null {
   if (/(?!\t)\p{Cc}/u.test(value)) return `the value of ${name} must be one line without control characters`;

@@ -4,6 +4,26 @@ import { parseRuleLines } from './rules.js';
 export const maxRuleBytes = 256 * 1024;
 export const tooLarge = `the rules are larger than ${maxRuleBytes / 1024} kB; use networks and groups (+ROLE) to shorten them`;
 
+const maxRules = 2000;
+
+/** For rules that the user gives now. Those that are stored already stay valid. */
+export function givenTextProblems(text: string): readonly string[] {
+  if (Buffer.byteLength(text) > maxRuleBytes) return [tooLarge];
+  const lines = parseRuleLines(text);
+  if (lines.length > maxRules)
+    return [
+      `there are ${lines.length} rules, and the limit is ${maxRules}; use networks and groups (+ROLE) to shorten them`,
+    ];
+  const odd = lines.find(({ fields }) =>
+    fields.flat().some(({ text: word, isQuoted }) => !isQuoted && /^[^=]*(?! )[\p{Zs}\u200b]/u.test(word)),
+  );
+  return odd === undefined
+    ? []
+    : [
+        `line ${odd.number} has a no-break or other special space; write an ordinary space, or double quotes around a name that has one`,
+      ];
+}
+
 export function textProblems(text: string): readonly string[] {
   if (Buffer.byteLength(text) > maxRuleBytes) return [tooLarge];
   const control = text.split(/\r?\n/).findIndex((line) => /(?!\t)\p{Cc}/u.test(line));

@@ -25,7 +25,7 @@ export interface HbaNode {
 
 const maxMessages = 10;
 
-function shortened(messages: readonly string[]): readonly string[] {
+export function shortened(messages: readonly string[]): readonly string[] {
   const all = [...new Set(messages)];
   const rest = all.length - maxMessages;
   return rest > 0 ? [...all.slice(0, maxMessages), `and ${rest} more`] : all;

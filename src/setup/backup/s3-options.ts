@@ -75,6 +75,10 @@ export function parseSecrets(bytes: Uint8Array): Options {
     if (/^($|[#;]|\[(global|main)\]$)/.test(line)) continue;
     const source = `--secrets-file, line ${i + 1}`;
     const [, name, text = ''] = /^(repo1-[a-z][a-z\d-]*)\s*=\s*(.*)$/s.exec(line) ?? [];
+    if (name === undefined && /^export\s/.test(line))
+      throw wrongUsage(`${source} begins with "export", but the file is no shell script`, [
+        'Write the lines repo1-s3-key=... and repo1-s3-key-secret=..., without export and without quotes.',
+      ]);
     if (name === undefined)
       throw wrongUsage(`${source} is no option of pgBackRest's first repository`, [
         `Write the lines repo1-s3-key=..., repo1-s3-key-secret=... and ${passphraseOption}=...`,

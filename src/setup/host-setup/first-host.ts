@@ -10,12 +10,14 @@ import { Refusals } from '../../terminal/refusals.js';
 import { findLocalHost } from '../backup/local-host.js';
 import { type GivenRepository, readRepositoryFlags } from '../backup/repository-choice.js';
 import { type RepositoryFlags, s3Flags } from '../backup/s3-options.js';
+import { addressOfHost } from '../host/address.js';
 import { nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
 import type { Step } from '../host/plan.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
 import type { GatePlan } from '../node/gate-setting.js';
 import { directoryAt, isRunning, type LocalServer } from '../node/local-server.js';
 import { registeredCluster } from '../proxy/inspect.js';
+import { refuseLendingServer } from '../proxy/lending.js';
 import { planNodePool } from '../proxy/node-pool.js';
 import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../proxy/pool-module.js';
 import { hasNoClients } from './client-networks.js';
@@ -158,6 +160,10 @@ async function planPool(
   { timeout }: FirstHostOptions,
 ): Promise<{ readonly step: Step; readonly notes: readonly string[] }> {
   await refusePoolWithoutWorker(server);
+  if (directory !== null && isRunning(directory.path)) {
+    const source = await addressOfHost(address);
+    await withSuperuser(directory, login, (session) => refuseLendingServer(session, 'this server', source));
+  }
   const clientNetworks = (await hasNoClients(directory, login)) ? networks : [];
   const { stepWith, notes } = await planNodePool({
     owner: login.owner,

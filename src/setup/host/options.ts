@@ -1,6 +1,7 @@
 /** The options that `init` and `join` share, and their validation. */
 
 import { nodeNameProblem } from '../../settings/check.js';
+import { sizeProblem } from '../../settings/cluster/names.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { checkHost } from '../../terminal/host-option.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
@@ -80,5 +81,7 @@ function settingOf(text: string): readonly [string, string] {
   const name = typed.toLowerCase();
   const flag = flagOfSetting.get(name);
   if (flag !== undefined) throw wrongUsage(`--set ${name}: use ${flag} instead`);
+  const tooLong = sizeProblem(name, value);
+  if (tooLong !== null) throw wrongUsage(`--set: ${tooLong}`);
   return [name, value];
 }

@@ -13,7 +13,12 @@ import { replaceFile } from '../../process/files/durable.js';
 import { splitServerLines } from '../../process/passfile-lines.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { askPassword as askFor, passwordInFile } from '../../terminal/given-password.js';
+import {
+  askPassword as askFor,
+  lastingPasswordInFile,
+  passwordInFile,
+} from '../../terminal/given-password.js';
+import { isSupervised } from '../../terminal/supervisor.js';
 import type { SetupOptions } from './options.js';
 import { isRoot, makeFolderFor, makePrivate, mayWrite, type ServerOwner } from './owner.js';
 import { privateFolderName, whyForeignPassfile } from './passfile-path.js';
@@ -33,6 +38,8 @@ export function newPassfile(owner: ServerOwner, dataDirectory: string): string {
 /** The password from --password-file or -W. Null without either. */
 export async function givenPassword(options: SetupOptions, role: string): Promise<string | null> {
   const { passwordFile, password } = options;
+  // `run` starts `join` after it has logged in with that file.
+  if (passwordFile !== undefined && isSupervised()) return lastingPasswordInFile(passwordFile);
   if (passwordFile !== undefined)
     return passwordInFile(passwordFile, [
       'For pgkeeper join, copy it from the host on which pgkeeper init ran. Or leave out --password-file, and paste what pgkeeper password show prints there.',

@@ -11,6 +11,7 @@ import { scramVerifier } from '../../postgres/client/new-password.js';
 import { grantsFor } from '../../postgres/registry/grants.js';
 import { migrateUp } from '../../postgres/registry/migrations.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { addressListName } from '../../proxy/address-list.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
@@ -166,6 +167,8 @@ function serverSteps(ready: PreparedInit, options: InitOptions, { beforeStart }:
             }
             replaceFile(join(folder, 'pg_hba.conf'), newServerRules(networks));
             rules(join(folder, 'pg_hba.conf'));
+            // A new server inherits no rule on which a proxy's clients could depend.
+            replaceFile(join(folder, addressListName), '');
             writeSettings(join(folder, 'postgresql.conf'), folder, settings);
             await options.newServer?.complete(folder);
             guard(folder, join(folder, 'postgresql.conf'));

@@ -17,6 +17,7 @@ import { configWrite, dropInWrite, hashesIn } from './install/host-files.js';
 import { planInstall, refuseInterruption, withUpdateLock } from './install/install.js';
 import { readUnit, refuseActiveSocket, refuseOtherConfig, refuseUsedPort } from './install/units.js';
 import { refuseOldPool } from './install/validate.js';
+import { refuseLendingServer } from './lending.js';
 import { readMasterOptions, type TakenOptions } from './master-options.js';
 import { defaultProxyOptions, type ProxyOptions, requestOf } from './options.js';
 import { readSaved } from './saved-options.js';
@@ -57,11 +58,10 @@ export async function planNodePool(node: PoolHost): Promise<PoolPlan> {
     master === null || saved.installation !== null ? nothingTaken : await readMasterOptions(master);
   const given = { ...taken?.options, pooler: true };
   const options: ProxyOptions = { ...defaultProxyOptions, ...given, out: folder, timeout, actsAs: owner };
-  await refuseUnfitHost(
-    { ...options, ...saved.options, ...given },
-    await addressOfHost(node.host),
-    hashesIn(saved),
-  );
+  const address = await addressOfHost(node.host);
+  await refuseUnfitHost({ ...options, ...saved.options, ...given }, address, hashesIn(saved));
+  // The new node gets the master's rules.
+  if (master !== null) await refuseLendingServer(master, 'the master', address);
   const stepWith = (login: () => string): Step => ({
     text: 'run HAProxy and PgBouncer as services, and register the pool',
     run: async () => {

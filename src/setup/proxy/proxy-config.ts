@@ -10,6 +10,7 @@ import { clusterAccessOf } from './cluster-access.js';
 import { planFiles, writeFiles } from './files.js';
 import { inspectCluster, registeredCluster } from './inspect.js';
 import { runInstall } from './install/install.js';
+import { refuseLendingCluster } from './lending.js';
 import { consoleOf, manualNeedsOf, preparationsOf, registeredPools, registrationOf } from './needs.js';
 import { folderOf, type ProxyOptions, requestOf } from './options.js';
 import { refuseNodesWithoutModule } from './pool-module.js';
@@ -52,7 +53,9 @@ export async function runProxyConfig(
     withSession(conninfo, async (session) => {
       const cluster = await registeredCluster(session);
       if (request.poolPort !== null) refuseNodesWithoutModule(nodesWithoutPoolModule(cluster));
-      return inspectCluster(session, cluster, request);
+      const inspected = await inspectCluster(session, cluster, request);
+      await refuseLendingCluster(session, cluster, inspected.facts.sources);
+      return inspected;
     }),
   );
   const written = planFiles(request, found, saved);

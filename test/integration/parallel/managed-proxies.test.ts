@@ -237,6 +237,12 @@ describe('managed proxies', {
       await queryOnce(legacy);
       await queryOnce(withTls);
     });
+    // PgBouncer cannot express samerole, and must not read it as every database.
+    await giveRules('hostssl all app', 'host samerole app', 'host postgres +old');
+    await untilFile(workerFiles.poolRules, /^hostnossl "postgres" "old"/m);
+    assert.doesNotMatch(host.read(workerFiles.poolRules) ?? '', /"app"/);
+    await assert.rejects(queryOnce({}));
+    await cluster.untilPrinted(master, 'check', /a pool cannot express "host samerole app all/);
     await giveRules('hostssl all app');
     await until(
       'the pool refuses that role too',

@@ -125,6 +125,7 @@ const stateFiles = [
   'pgkeeper.lines.json',
   'pgkeeper.gate',
   'pgkeeper.probe',
+  'pgkeeper.proxies',
   'pgkeeper.archive',
   'pgkeeper.set.json',
   'pgkeeper.hba.json',

@@ -33,7 +33,7 @@ test('each operation has its list of files', () => {
   assertFiles(
     filesWhere('rewind', 'keep'),
     `addresses archive guard no-archive nodes run.json run.ca stale stderr unfinished upgrade
-    first-start.conf private.conf run.conf set.conf memory.conf password.key lines.json http-token`,
+    first-start.conf private.conf run.conf set.conf memory.conf password.key lines.json http-token proxies`,
   );
   assertFiles(
     filesWhere('sqlCopy', 'skip'),
@@ -47,11 +47,11 @@ test('each operation has its list of files', () => {
   assertFiles(
     filesWhere('uninstall', 'remove'),
     `guard probe archive stderr boot nodes slots handover gate hba.json stopped starting joining patroni.json
-    no-archive set.json formats.json lines.json http-token`,
+    no-archive set.json formats.json lines.json http-token proxies`,
   );
   assertFiles(
     filesWhere('emptyCheck', 'ignore'),
-    'archive boot guard nodes probe slots stderr pgkeeper-start.log lines.json http-token',
+    'archive boot guard nodes probe slots stderr pgkeeper-start.log lines.json http-token proxies',
   );
 });
 

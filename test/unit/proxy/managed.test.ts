@@ -26,6 +26,21 @@ test('the pool requires TLS only where no rule admits a client without it', () =
     mixed.rules.filter((line) => /^hostnossl.* 0\.0/.test(line)),
     ['hostnossl "shop" all 0.0.0.0/0 reject', 'hostnossl all "old","a""b" 0.0.0.0/0 scram-sha-256'],
   );
+  const plainLines = (...lines: readonly string[]) =>
+    accessOf(withTls, ...lines, 'host shop kept all md5').rules.filter((line) =>
+      /^hostnossl.* 0\.0/.test(line),
+    );
+  const kept = 'hostnossl "shop" "kept" 0.0.0.0/0 md5';
+  for (const names of [
+    'samerole all all',
+    'all /^old all',
+    '/^a /^b all',
+    'all all apps.example',
+    'all all samenet',
+  ])
+    assert.deepEqual(plainLines(`host ${names} md5`), [kept], names);
+  assert.deepEqual(plainLines('host a,/^b c all reject'), ['hostnossl all "c" 0.0.0.0/0 reject', kept]);
+  assert.deepEqual(plainLines('host all c all ldap'), ['hostnossl all "c" 0.0.0.0/0 reject', kept]);
 });
 
 test('a former process loses the sessions on servers that are down or gone, and no others', () => {

@@ -14,6 +14,7 @@ import { ruleFileFaults } from '../../../cluster/requests/next-start.js';
 import type { Registry } from '../../../core/model/types.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { abilityOf } from '../../../text/failover-effect.js';
+import { clientRuleFindings } from './client-rules.js';
 import { collationFindings } from './collations.js';
 import { copyRoomAdvice } from './copy-room.js';
 import { deniedRoleFindings } from './denied-roles.js';
@@ -36,6 +37,7 @@ import { replicaFindings } from './replicas.js';
 import { replicationHostFindings } from './replication-hosts.js';
 import { repositoryFindings } from './repositories.js';
 import { type Local, serverFindings } from './servers.js';
+import { tokenFileFindings } from './token-file.js';
 import { unitFindings } from './unit.js';
 
 /** What a check can read without a poll of the other nodes. */
@@ -136,6 +138,7 @@ export const serverChecks: readonly Check<ServerInput>[] = [
         ? manualProxyAdvice(name, settings.settings ?? {})
         : []),
       ...(await copyRoomAdvice(name, dataDirectory)),
+      ...tokenFileFindings(name, settings.settings?.http?.tokenFile ?? null),
     ]),
   },
   {
@@ -206,6 +209,7 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
   onMaster(({ cluster }) => workerGraceFindings(cluster)),
   onMaster(({ cluster }) => replicationHostFindings(cluster)),
   onMaster(({ cluster }) => collationFindings(cluster)),
+  onMaster(({ cluster }) => clientRuleFindings(cluster)),
   {
     worker: 'master',
     run: ({ session, name, unread }) =>

@@ -28,7 +28,9 @@ import {
   withGivenLineNumber,
   withPoolRules,
 } from '../../../settings/hba/pool-rules.js';
+import { parseSharedRules } from '../../../settings/hba/rules.js';
 import { mask, maskRules, unmaskRules } from '../../../settings/hba/secrets.js';
+import { readKnownNames, unknownNameTexts } from '../../../settings/hba/unknown-names.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { refusal } from '../../../terminal/refusals.js';
@@ -132,6 +134,7 @@ async function change(
     withGivenLineNumber(message, combined),
   );
   const warnings = [
+    ...unknownNameTexts(parseSharedRules(text), await readKnownNames(master.client)),
     ...checked.warnings,
     ...poolWarnings({ before, after: text, hasTls: pools.hasTls }, asked, cluster.registry),
     ...combined.removed.map(

@@ -2,7 +2,12 @@
 
 import { createReadStream } from 'node:fs';
 import { textOfBytes } from '../../../process/raw-text.js';
-import { maxRuleBytes, textProblems, tooLarge } from '../../../settings/hba/text-problems.js';
+import {
+  givenTextProblems,
+  maxRuleBytes,
+  textProblems,
+  tooLarge,
+} from '../../../settings/hba/text-problems.js';
 import { exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { openGivenFile } from '../../../terminal/given-files.js';
 import { refusal } from '../../../terminal/refusals.js';
@@ -31,7 +36,8 @@ export async function readRuleFile(path: string): Promise<Buffer> {
       'To remove all shared rules, run: pgkeeper hba --file /dev/null',
     ]);
   const rules = Buffer.concat(chunks);
-  const problems = size > maxRuleBytes ? [tooLarge] : textProblems(textOfBytes(rules));
+  const text = textOfBytes(rules);
+  const problems = size > maxRuleBytes ? [tooLarge] : [...textProblems(text), ...givenTextProblems(text)];
   if (problems.length > 0) throw refusal(exitCodes.usage, problems);
   return rules;
 }

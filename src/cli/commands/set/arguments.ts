@@ -1,7 +1,7 @@
 /** Turns the arguments of `pgkeeper set` into changes, and refuses what no server needs to be asked about. */
 
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';
-import { canonicalName, changeProblems } from '../../../settings/cluster/names.js';
+import { canonicalName, changeProblems, sizeProblem } from '../../../settings/cluster/names.js';
 import { exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { refusal } from '../../../terminal/refusals.js';
 
@@ -10,6 +10,8 @@ export function parseChanges(assignments: readonly string[], resets: readonly st
   const add = (given: string, value: string | null) => {
     const name = canonicalName(given);
     if (changes.has(name)) throw wrongUsage(`${name} is given twice`);
+    const tooLong = sizeProblem(name, value ?? '');
+    if (tooLong !== null) throw wrongUsage(tooLong);
     changes.set(name, value);
   };
   for (const assignment of assignments) {

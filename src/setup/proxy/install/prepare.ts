@@ -27,6 +27,7 @@ import { consoleAt } from '../changes.js';
 import type { ClusterAccess } from '../cluster-access.js';
 import { type FilePlan, type FileWrite, hashOf, planFiles, usualPoolUser } from '../files.js';
 import { type Inspection, inspectCluster, registeredCluster } from '../inspect.js';
+import { refuseLendingCluster } from '../lending.js';
 import { findManager, type Manager } from '../managed/manager.js';
 import { withIncluded } from '../managed/worker-files.js';
 import { consoleOf, registeredPools } from '../needs.js';
@@ -137,6 +138,7 @@ export async function prepare(
       const host = await listenAddressOf(request.bind, own);
       const master = await findMasterLogin(session, poll);
       const found = await inspectCluster(session, poll, request);
+      await refuseLendingCluster(session, poll, found.facts.sources);
       const setup = await settingOn(session, hostSetupSetting);
       const { parts } = parseHostSetup(setup);
       const isFirstPool = poolPort !== null && registeredPools(found).length === 0 && !parts.includes('pool');

@@ -7,6 +7,7 @@ import { onMaster } from '../../../cluster/polls/on-master.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
 import { workerFiles } from '../../../proxy/managed.js';
+import { stricterReadingText } from '../../../proxy/pool-access.js';
 import { iniSettings } from '../../../proxy/pool-reload.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { consoleAt } from '../changes.js';
@@ -62,6 +63,9 @@ export async function planUpdate(conninfo: string, request: ProxyRequest, saved:
     return { master, found: await inspectCluster(session, cluster, request, formerNodes()) };
   });
   const rootsIni = readFileOrEmpty(join(request.folder, 'pgbouncer.ini'));
+  // An upgrade alone must not cut off clients. The operator renews a pool of a release before 0.10.0.
+  const stricter = request.poolPort === null ? null : stricterReadingText(found.facts);
+  if (stricter !== null && !rootsIni.includes('connect_query=')) throw new Error(stricter);
   const files = managedFiles(request, found, {
     pools: poolCountOf(request, found, saved),
     serverCa: iniSettings(rootsIni).has('server_tls_ca_file') ? currentServerCa(request, found) : '',
