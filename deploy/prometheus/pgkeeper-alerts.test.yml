@@ -112,7 +112,7 @@ tests:
           - exp_labels: { severity: critical, code: no-worker, job: 'pgkeeper', instance: 'h1:8008' }
             exp_annotations:
               summary: 'The worker at h1:8008 does not answer.'
-              description: 'Run systemctl status pgkeeper on that host. Without its worker, a standby cannot be promoted, and a master is soon replaced.'
+              description: 'Run systemctl status pgkeeper on that host. Without its worker, a standby cannot be promoted, and a master is soon replaced. If the target shows status 401, the job lacks the token that pgkeeper uri --dashboard prints.'
 
   - name: a server that stays down
     interval: 1m

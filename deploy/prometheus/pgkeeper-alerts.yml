@@ -113,7 +113,7 @@ groups:
           code: no-worker
         annotations:
           summary: 'The worker at {{ $labels.instance }} does not answer.'
-          description: 'Run systemctl status pgkeeper on that host. Without its worker, a standby cannot be promoted, and a master is soon replaced.'
+          description: 'Run systemctl status pgkeeper on that host. Without its worker, a standby cannot be promoted, and a master is soon replaced. If the target shows status 401, the job lacks the token that pgkeeper uri --dashboard prints.'
 
       # No failover depends on a replica, so its alerts get the value 1, and are warnings.
       - record: pgkeeper:troubled_replica
