@@ -88,9 +88,7 @@ export function validateSettingValues(
   };
   const derived = derivedEntries(given, values.keepaliveTimeMs * values.keepaliveCount, found);
   if ((settings.startCommand === '') !== (settings.stopCommand === ''))
-    read.problems.push(
-      `pg_keeper.start_command = '${settings.startCommand}' and pg_keeper.stop_command = '${settings.stopCommand}': give both or none`,
-    );
+    read.problems.push('pg_keeper.start_command and pg_keeper.stop_command: give both or none');
   return {
     settings: read.problems.length === 0 ? settings : null,
     values: new Map([...given, ...derived]),

@@ -328,3 +328,17 @@ test('an upgrade keeps a right that was granted again after default privileges w
     1,
   );
 });
+
+test('an upgrade deletes the samples of secrets that ANALYZE has taken', async () => {
+  const database = await newDatabase('analyzed');
+  await migrateTo(9, database);
+  await sql(
+    database,
+    `insert into pgkeeper.settings values ('a', 'hush-a', now(), ''), ('b', 'hush-b', now(), ''); analyze pgkeeper.settings`,
+  );
+  const samples = () => sql(database, `select attname from pg_stats s where s::text like '%hush%'`);
+  assert.deepEqual(await samples(), [{ attname: 'value' }]);
+  await migrateTo(migrations.length, database);
+  await sql(database, 'analyze pgkeeper.settings');
+  assert.deepEqual(await samples(), []);
+});
