@@ -6,7 +6,8 @@
 import { resolve } from 'node:path';
 import { Command, Option, type OptionValues } from 'commander';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
-import { useRightsOfUsers } from '../process/files/user-rights.js';
+import { useSecretFileOpener } from '../postgres/client/secret-files.js';
+import { trustConfigFolder, useRightsOfUsers, withRightsForName } from '../process/files/user-rights.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { printStderr } from '../terminal/output.js';
 import { programVersion } from '../terminal/version.js';
@@ -29,7 +30,10 @@ export function createProgram(finish: Finish): Command {
     .exitOverride()
     .hook('preAction', async (_, command) => {
       if (!['worker', 'guard', 'demo'].includes(command.name())) useRightsOfUsers();
+      useSecretFileOpener(withRightsForName);
       await completeOptions(command);
+      if (['init', 'join', 'uninstall'].includes(command.name()))
+        trustConfigFolder(command.opts()['dataDirectory'] ?? '/');
       if (['init', 'join', 'clone', 'rejoin', 'worker'].includes(command.name()))
         await lockVolumeOf(command.opts());
     });

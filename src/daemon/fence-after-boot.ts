@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { currentInvocation, otherOwnerHint } from '../cluster/connection/server-owner.js';
 import { holdNames } from '../core/model/types.js';
 import { bareControl } from '../process/bare-control.js';
+import { actAsOwnerOf } from '../process/become-owner.js';
 import { lastManagedBoot } from '../process/boot-mark.js';
 import { removeConflictSlot } from '../process/conflict-slot.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
@@ -24,6 +25,8 @@ export interface FenceAfterBootOptions {
 }
 
 export async function runFenceAfterBoot(options: FenceAfterBootOptions): Promise<ExitCode> {
+  // Debian's unit runs this as root.
+  actAsOwnerOf(options.dataDirectory);
   const path = readableDirectory(options.dataDirectory);
   const untouched = whyUntouched(path);
   if (untouched === null) fence(path);

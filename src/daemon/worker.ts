@@ -1,15 +1,17 @@
 /** `pgkeeper worker`: runs the daemon, and waits outside the cluster during a stop or a major upgrade. */
 
+import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { usableSettings } from '../cluster/connection/usable-settings.js';
 import { useTcpRoutes } from '../postgres/client/tcp-route.js';
+import { actAsOwnerOf, becomeOwnerOf } from '../process/become-owner.js';
 import { findTcpRoute } from '../process/lost-socket.js';
 import { optimizeLate } from '../process/optimize-late.js';
 import { followPasswordChange } from '../process/password-change.js';
 import { localPlatform } from '../process/platform.js';
 import { claimDataDirectory } from '../process/single-worker.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
-import { isLockedOut, type LoadRequest, loadSettings } from '../settings/load.js';
+import { givenDataPath, isLockedOut, type LoadRequest, loadSettings } from '../settings/load.js';
 import { type ExitCode, exitCodes, refused } from '../terminal/exit-codes.js';
 import { howTo } from '../text/platform-advice.js';
 import type { UpgradeContext } from '../upgrade/worker/context.js';
@@ -20,7 +22,8 @@ import { hostOf } from './worker-host.js';
 import { refuseWrongDirectory } from './wrong-directory.js';
 
 /** Runs until a signal ends it. */
-export async function runWorker(request: LoadRequest, handover = false): Promise<ExitCode> {
+export async function runWorker(asked: LoadRequest, handover = false): Promise<ExitCode> {
+  let request = asked;
   let daemon: Daemon | null = null;
   // By default SIGHUP would end the process. The next daemon makes up for one that came after the settings were read.
   let isReloadDue = false;
@@ -37,12 +40,24 @@ export async function runWorker(request: LoadRequest, handover = false): Promise
   setFlagsFromString('--no-parallel-scavenge');
   optimizeLate();
   useTcpRoutes(findTcpRoute, 'worker');
+  const given = givenDataPath(request);
+  if (given !== undefined) actAsOwnerOf(given);
   let loaded = await loadSettings({ ...request, finishesCopies: true });
   // The server may have replayed a prepared change of the password while no worker ran.
   if (isLockedOut(loaded.server) && (await followPasswordChange(loaded.ownConninfo, [], false)) !== null)
     loaded = await loadSettings({ ...request, finishesCopies: true });
   let settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
+  // Root's own shell commands run as root, and its file may get one later.
+  if (settings.callersCommands === undefined && request.configFile === null) becomeOwnerOf(dataDirectory);
+  else actAsOwnerOf(dataDirectory);
+  try {
+    process.chdir(process.cwd());
+  } catch {
+    // No child process could start in a directory that only root may enter.
+    request = { ...request, configFile: request.configFile && resolve(request.configFile) };
+    process.chdir('/');
+  }
   // `pgkeeper start` renames the mark as soon as it sees the claim.
   const wasStopped = isMarkedStopped(dataDirectory);
   if (!(await claimDataDirectory(dataDirectory, async () => daemon?.beforeUnitStop())))

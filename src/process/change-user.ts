@@ -1,13 +1,32 @@
 /**
- * Lets root act as another user, for a moment or for good. No other file changes the user of this process.
+ * Lets root act as another user, for a while or for good. No other file changes the user of this process.
  *
- * Work with borrowed rights must start no program, because that program could regain root's rights.
+ * With borrowed rights the real user is still root, so a program could regain root's rights. run-command.ts prevents that.
  */
 import type { Account } from './accounts.js';
 import { changeCredentials } from './credentials.js';
 import type { Ids } from './files/access.js';
+import { isForPgkeeper } from './passed-variables.js';
 
+/** With `home`, a login looks there for passwords and certificates. */
+type Lender = Ids & { readonly home?: string };
+
+interface Loan {
+  readonly user: Lender;
+  /** What root had before. */
+  readonly groups: readonly number[];
+  readonly gid: number;
+  readonly home: string | undefined;
+}
+
+let loan: Loan | null = null;
 let isInSynchronousWork = false;
+
+/** The user whose rights root has taken, or null. */
+export const borrowedUser = (): Ids | null => loan?.user ?? null;
+
+/** For a program that runs as root. Another user's home would make it read that user's start-up files. */
+export const ownHome = (): string | undefined => (loan === null ? process.env['HOME'] : loan.home);
 
 function takeGroups({ uid, gid }: Ids): void {
   try {
@@ -17,57 +36,63 @@ function takeGroups({ uid, gid }: Ids): void {
   }
 }
 
-/** Takes the user's groups and effective ids. Returns the function that gives root its own back. */
-function borrowRights({ uid, gid }: Ids): () => void {
-  const [groups, ownGid] = [process.getgroups?.() ?? [], process.getegid?.() ?? 0];
-  const giveBack = (): void => {
-    changeCredentials('seteuid', 0);
-    changeCredentials('setegid', ownGid);
-    changeCredentials('setgroups', ...groups);
-  };
+/** Takes the user's groups and effective ids, until giveBack. */
+export function borrowRights(user: Lender): void {
+  const [groups, gid] = [process.getgroups?.() ?? [], process.getegid?.() ?? 0];
+  loan = { user, groups, gid, home: process.env['HOME'] };
   try {
-    takeGroups({ uid, gid });
-    changeCredentials('setegid', gid);
-    changeCredentials('seteuid', uid);
+    takeGroups(user);
+    changeCredentials('setegid', user.gid);
+    changeCredentials('seteuid', user.uid);
   } catch (error) {
     giveBack();
     throw error;
   }
-  return giveBack;
+  if (user.home !== undefined) process.env['HOME'] = user.home;
+}
+
+function giveBack(): void {
+  if (loan === null) return;
+  const { groups, gid, home } = loan;
+  loan = null;
+  changeCredentials('seteuid', 0);
+  changeCredentials('setegid', gid);
+  changeCredentials('setgroups', ...groups);
+  if (home === undefined) delete process.env['HOME'];
+  else process.env['HOME'] = home;
 }
 
 /** `work` must not wait for anything. Any user but root keeps its own rights. */
-export function withRightsOf<T>(user: Ids, work: () => T): T {
+export function withRightsOf<T>({ uid, gid }: Ids, work: () => T): T {
   if (process.geteuid?.() !== 0) return work();
-  const giveBack = borrowRights(user);
+  borrowRights({ uid, gid });
+  const wasInWork = isInSynchronousWork;
   try {
     isInSynchronousWork = true;
     return work();
   } finally {
-    isInSynchronousWork = false;
+    isInSynchronousWork = wasInWork;
     giveBack();
   }
 }
 
 /** Inside withRightsOf, for work on a file that is open already. */
 export function withOwnRights<T>(work: () => T): T {
-  if (!isInSynchronousWork) return work();
-  const uid = process.geteuid?.() ?? 0;
-  changeCredentials('seteuid', 0);
-  try {
-    return work();
-  } finally {
-    changeCredentials('seteuid', uid);
-  }
+  return isInSynchronousWork ? asRoot(work) : work();
 }
 
 /**
  * The whole process has the user's rights until `work` has ended. A login needs that, because peer authentication
  * goes by the effective user at the moment of connecting.
  */
-export async function withRightsOfAsync<T>(user: Ids, work: () => Promise<T> | T): Promise<T> {
+export function withRightsOfAsync<T>({ uid, gid }: Ids, work: () => Promise<T> | T): Promise<T> {
+  return actingAs({ uid, gid }, work);
+}
+
+/** Also takes the account's home. */
+export async function actingAs<T>(account: Lender, work: () => Promise<T> | T): Promise<T> {
   if (process.geteuid?.() !== 0) return work();
-  const giveBack = borrowRights(user);
+  borrowRights(account);
   try {
     return await work();
   } finally {
@@ -75,26 +100,36 @@ export async function withRightsOfAsync<T>(user: Ids, work: () => Promise<T> | T
   }
 }
 
-/** Also takes the account's home, where a login looks for passwords and certificates. */
-export async function actingAs<T>(account: Account, work: () => Promise<T> | T): Promise<T> {
-  const home = process.env['HOME'];
-  process.env['HOME'] = account.home;
+/**
+ * Interrupts borrowed rights. `work` must use no path that another user has chosen. Every use has its row in
+ * docs/internals/root.md.
+ */
+export function asRoot<T>(work: () => T): T {
+  const user = loan?.user;
+  giveBack();
   try {
-    return await withRightsOfAsync(account, work);
+    return work();
   } finally {
-    if (home === undefined) delete process.env['HOME'];
-    else process.env['HOME'] = home;
+    if (user !== undefined) borrowRights(user);
   }
 }
 
-/** Root's other variables may hold secrets, which the account could read in a child process. */
-const keptVariables = /^(PG.*|PATH|LANG|LC_.*|TZ|TERM|COLUMNS|NO_COLOR)$/;
+export async function asRootAsync<T>(work: () => Promise<T>): Promise<T> {
+  const user = loan?.user;
+  giveBack();
+  try {
+    return await work();
+  } finally {
+    if (user !== undefined) borrowRights(user);
+  }
+}
 
 /** Gives up root's rights for the rest of this process, as sudo -u does. */
 export function switchUser(account: Account): void {
+  giveBack();
   takeGroups(account);
   changeCredentials('setgid', account.gid);
   changeCredentials('setuid', account.uid);
-  for (const name of Object.keys(process.env)) if (!keptVariables.test(name)) delete process.env[name];
+  for (const name of Object.keys(process.env)) if (!isForPgkeeper(name)) delete process.env[name];
   Object.assign(process.env, { HOME: account.home, USER: account.name, LOGNAME: account.name });
 }

@@ -37,7 +37,7 @@ export function createFile(path: string): void {
   if (existsSync(path)) return;
   const file = openSync(path, constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW, 0o600);
   try {
-    if (process.getuid?.() === 0) fchownSync(file, owner.uid, owner.gid);
+    if (process.geteuid?.() === 0) fchownSync(file, owner.uid, owner.gid);
   } finally {
     closeSync(file);
   }
@@ -64,7 +64,7 @@ export async function tryToCreateFileInThread(path: string, timeoutMs: number): 
     const owner = await stat(dirname(path));
     const file = await open(path, 'ax', 0o600);
     try {
-      if (process.getuid?.() === 0) await file.chown(owner.uid, owner.gid);
+      if (process.geteuid?.() === 0) await file.chown(owner.uid, owner.gid);
     } finally {
       await file.close();
     }

@@ -12,6 +12,7 @@ import { settingLine } from './configuration-change.js';
 import { giveToOwner } from './copy/side-folder.js';
 import { replaceFile } from './files/durable.js';
 import { removeEntryAsync } from './files/durable-async.js';
+import { removeScratch } from './files/scratch.js';
 import { readPidFile } from './pid-file.js';
 import { findServerProcess, signalProcess } from './processes.js';
 import { bytesOfText } from './raw-text.js';
@@ -68,7 +69,8 @@ export async function withSocketFolder<T>(
     await giveToOwner(dataDirectory, sockets);
     return await work(sockets);
   } finally {
-    await removeEntryAsync(sockets);
+    if (process.geteuid?.() === 0) removeScratch(sockets);
+    else await removeEntryAsync(sockets);
   }
 }
 

@@ -9,9 +9,11 @@ import { messageOf } from '../text/error-text.js';
 import { shellWord } from '../text/shell-word.js';
 import { idsOf, lookUpAccount } from './accounts.js';
 import { hasPgBackRestError, summaryOf } from './backup-output.js';
+import { asRoot, borrowedUser, ownHome } from './change-user.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
 import { resolveRoute } from './files/route.js';
+import { isForPrograms } from './passed-variables.js';
 import { shellCommandOf } from './raw-text.js';
 
 export interface CommandResult {
@@ -33,6 +35,8 @@ export interface CommandOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** Runs as the owner of that path when this process is root. */
   readonly asOwnerOf?: string;
+  /** With borrowed rights, every program runs as their user, unless this is set. Only for what root has chosen. */
+  readonly keepsRoot?: boolean;
   /** Default: the root directory, so that the program keeps no file system busy. */
   readonly cwd?: string;
   /** Written to stdin. Unlike arguments and variables, it shows in no process list. */
@@ -51,7 +55,12 @@ export interface CommandOptions {
 
 const keptOutput = 4000;
 
-function identityOf(path: string | undefined): { uid?: number; gid?: number } {
+function identityOf({
+  asOwnerOf: path,
+  keepsRoot,
+}: Pick<CommandOptions, 'asOwnerOf' | 'keepsRoot'>): Partial<Ids> {
+  const borrowed = borrowedUser();
+  if (borrowed !== null) return keepsRoot === true ? {} : borrowed;
   if (path === undefined || process.getuid?.() !== 0) return {};
   const { uid, gid } = ownerOf(path);
   if (uid !== 0) return { uid, gid };
@@ -75,20 +84,29 @@ function ownerOf(path: string): Ids {
 
 const setpriv = '/usr/bin/setpriv';
 
+/** The options of spawn for a child that is root, also while this process has borrowed rights. */
+export const ownIdentity = (): Partial<Ids> => (borrowedUser() === null ? {} : { uid: 0, gid: 0 });
+
 /**
- * Switches the user with setpriv (util-linux) if possible, and otherwise with spawn, which drops
- * supplementary groups. A server needs those groups: on Debian its TLS key is readable by the group ssl-cert.
+ * Calls `start` so that the program runs as that user. It switches with setpriv (util-linux) if possible, and otherwise
+ * with spawn, which drops supplementary groups. A server needs those: on Debian its TLS key is readable by the group ssl-cert.
  */
-export function switched(
+export function startAs<T>(
+  { uid, gid }: Partial<Ids>,
   program: string,
   args: readonly string[],
-  { uid, gid }: { readonly uid?: number; readonly gid?: number },
-): { program: string; args: readonly string[]; identity: { uid?: number; gid?: number } } {
-  if (uid === undefined || gid === undefined) return { program, args, identity: {} };
-  if (!existsSync(setpriv) || lookUpAccount(uid) === null) return { program, args, identity: { uid, gid } };
-  const user = [`--reuid=${uid}`, `--regid=${gid}`, '--init-groups', '--'];
-  return { program: setpriv, args: [...user, program, ...args], identity: {} };
+  start: (program: string, args: readonly string[], identity: Partial<Ids>) => T,
+): T {
+  if (uid === undefined || gid === undefined) return start(program, args, ownIdentity());
+  // With borrowed rights, spawn would change only the effective user.
+  if (!existsSync(setpriv)) return asRoot(() => start(program, args, { uid, gid }));
+  const groups = lookUpAccount(uid) === null ? '--clear-groups' : '--init-groups';
+  return start(setpriv, [`--reuid=${uid}`, `--regid=${gid}`, groups, '--', program, ...args], ownIdentity());
 }
+
+/** The variables of this process that a program of another user gets. */
+export const variablesForOthers = (): NodeJS.ProcessEnv =>
+  Object.fromEntries(Object.entries(process.env).filter(([name]) => isForPrograms(name)));
 
 /**
  * setpriv starts as root, and the server's user may have chosen a variable such as LD_PRELOAD. So a shell sets all
@@ -115,7 +133,7 @@ function withLateEnvironment(
 }
 
 function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.ProcessEnv {
-  const own = Object.entries(process.env);
+  const own = Object.entries(otherUser ? variablesForOthers() : { ...process.env, HOME: ownHome() });
   // A server outlives its worker and passes its environment on, so it must not get the worker's settings and
   // passwords. With PGHOSTADDR it would stream from that address, whatever host primary_conninfo names.
   const isForServers = ([name]: readonly [string, unknown]) =>
@@ -128,9 +146,14 @@ function environmentFor(options: CommandOptions, otherUser: boolean): NodeJS.Pro
 }
 
 /** When memory or processes run out, spawn throws or returns a child without pipes. */
-function started(program: string, args: readonly string[], options: SpawnOptions): ChildProcess | Error {
+function started(
+  user: Partial<Ids>,
+  program: string,
+  args: readonly string[],
+  options: SpawnOptions,
+): ChildProcess | Error {
   try {
-    return spawn(program, args, options);
+    return startAs(user, program, args, (file, words, ids) => spawn(file, words, { ...options, ...ids }));
   } catch (error) {
     return new Error(messageOf(error));
   }
@@ -145,10 +168,8 @@ export function startResident(
   args: readonly string[],
   asOwnerOf: string,
 ): ChildProcess | null {
-  const identity = identityOf(asOwnerOf);
-  const call = switched(program, args, identity);
-  const child = started(call.program, call.args, {
-    ...call.identity,
+  const identity = identityOf({ asOwnerOf });
+  const child = started(identity, program, args, {
     cwd: '/',
     env: environmentFor({ timeoutMs: null, asOwnerOf }, identity.uid !== undefined),
     stdio: ['pipe', 'pipe', 'ignore'],
@@ -165,17 +186,15 @@ export function runProgram(
   args: readonly string[],
   options: CommandOptions,
 ): Promise<CommandResult> {
-  const identity = identityOf(options.asOwnerOf);
+  const identity = identityOf(options);
   const inner =
     identity.uid === undefined ? { program, args, options } : withLateEnvironment(program, args, options);
-  const call = switched(inner.program, inner.args, identity);
   return new Promise((resolve) => {
     const { maxCaptured = 0 } = options;
     let output = '';
     let captured = '';
     let timedOut = false;
-    const child = started(call.program, call.args, {
-      ...call.identity,
+    const child = started(identity, inner.program, inner.args, {
       cwd: options.cwd ?? '/',
       env: environmentFor(inner.options, identity.uid !== undefined),
       stdio: [options.input === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe'],
@@ -243,8 +262,9 @@ export function runnerFor(
   command: string,
   dataDirectory: string,
   callersCommands: readonly string[] = [],
-): Pick<CommandOptions, 'asOwnerOf'> {
-  return process.getuid?.() !== 0 || callersCommands.includes(command) ? {} : { asOwnerOf: dataDirectory };
+): Pick<CommandOptions, 'asOwnerOf' | 'keepsRoot'> {
+  if (process.getuid?.() !== 0) return {};
+  return callersCommands.includes(command) ? { keepsRoot: true } : { asOwnerOf: dataDirectory };
 }
 
 function endGroup(pid: number | undefined): void {

@@ -3,12 +3,14 @@
  * read. The password goes into the environment. Secrets without a variable (sslpassword) go into a service
  * file that only the program's user can read. The file is removed when the program exits.
  */
-import { chownSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+
+import { chownSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { formatConninfo, parseConninfo, secretKeywords } from '../core/formats/conninfo.js';
 import { resolveKeywords, withoutService } from '../postgres/client/connection-parameters.js';
 import { withoutLimits } from '../postgres/client/session-settings.js';
+import { removeScratch } from './files/scratch.js';
 
 export interface ProgramAccess {
   /** The conninfo for the program's command line. */
@@ -68,7 +70,7 @@ export async function withProgramAccess<T>(
       environment: { ...environment, PGSERVICEFILE: file },
     });
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    removeScratch(folder);
   }
 }
 
@@ -86,7 +88,7 @@ function writeServiceFile(
   const file = join(folder, 'service.conf');
   const lines = secrets.map(([keyword, value]) => `${keyword}=${value}\n`);
   writeFileSync(file, `[${serviceName}]\n${lines.join('')}`, { mode: 0o600 });
-  if (process.getuid?.() === 0) {
+  if (process.geteuid?.() === 0) {
     const { uid, gid } = statSync(asOwnerOf);
     for (const path of [file, folder]) chownSync(path, uid, gid);
   }

@@ -8,6 +8,7 @@ import { withLivenessOnly } from '../http/liveness-only.js';
 import { lineStyleOf } from '../log-lines.js';
 import { createLogger } from '../logging.js';
 import { probeShutdownsUntilExit } from '../postgres/client/shutdown-probe.js';
+import { actingAs } from '../process/change-user.js';
 import { readIdentity } from '../process/control-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import { finishSwap, oldFolderOf, setAsideData } from '../process/copy/unfinished-data.js';
@@ -109,11 +110,13 @@ interface StartedNode extends StartFiles {
 async function bringUp(run: Run, removedBy: Peer | null): Promise<StartedNode> {
   const { options } = run;
   const { dataDirectory } = options;
-  finishSwap(dataDirectory);
-  await dropUnfinishedServer(dataDirectory);
-  finishNewServer(dataDirectory);
-  if (existsSync(dataDirectory) && !(await workerRuns(dataDirectory)))
-    await settleDataDirectory(dataDirectory);
+  await actingAs(ownerFor(dataDirectory), async () => {
+    finishSwap(dataDirectory);
+    await dropUnfinishedServer(dataDirectory);
+    finishNewServer(dataDirectory);
+    if (existsSync(dataDirectory) && !(await workerRuns(dataDirectory)))
+      await settleDataDirectory(dataDirectory);
+  });
   const contents = volume.contentsOf(options);
   if (contents === 'empty' || contents === 'copying') await createOrJoin(run, contents === 'copying');
   else refuseWrongData(options);

@@ -6,6 +6,7 @@ import type { Logger } from '../logging.js';
 import { pollUntil } from '../poll-until.js';
 import { leaveSignal, workerPid, workerRuns } from '../process/single-worker.js';
 import { runtimePath } from '../terminal/runtime-path.js';
+import { supervisedVariable } from '../terminal/supervisor.js';
 
 /** A worker that ends sooner has failed at its start, and would fail again at once. */
 const shortLifeMs = 1000;
@@ -39,7 +40,7 @@ export class WorkerProcess {
     // In a group of its own, the worker does not get the Ctrl-C that is meant for this process.
     const child = spawn(runtimePath(), args, {
       stdio: ['ignore', 'inherit', 'inherit'],
-      env: { ...process.env, ...this.#variables },
+      env: { ...process.env, ...this.#variables, [supervisedVariable]: 'on' },
       detached: true,
     });
     const again = (how: string): void => {

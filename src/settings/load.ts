@@ -7,6 +7,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { keywordOf, parseConninfo } from '../core/formats/conninfo.js';
 import { classifyFailure, type Failure, isSilence } from '../postgres/client/failure.js';
+import { asRoot } from '../process/change-user.js';
 import { type FileEntry, readConfigurationFile } from '../process/configuration-file.js';
 import { settleDataDirectory } from '../process/copy/kept-files.js';
 import {
@@ -17,7 +18,6 @@ import {
   noDataDirectoryMessage,
   resolveDataPath,
 } from '../process/data-directory.js';
-import { whyUnsafeForRoot } from '../process/files/foreign-links.js';
 import { resolveRoute } from '../process/files/route.js';
 import { workerRuns } from '../process/single-worker.js';
 import { validateSettingValues } from './check.js';
@@ -117,6 +117,12 @@ export async function loadSettings(request: LoadRequest): Promise<LoadedSettings
   };
 }
 
+/** The data directory, if the caller has named one. */
+export function givenDataPath({ configFile, env, flags }: LoadRequest): string | undefined {
+  const given = mergeEntries([configLayer(configFile).entries, entriesOfEnvironment(env), flags]);
+  return given.get('data_directory')?.text || env['PGDATA'] || undefined;
+}
+
 function withCallersCommands(settings: Settings, values: ReadonlyMap<SettingName, SettingEntry>): Settings {
   const isCallers = ({ source }: SettingEntry): boolean =>
     source.kind === 'flag' ||
@@ -130,7 +136,6 @@ function withCallersCommands(settings: Settings, values: ReadonlyMap<SettingName
 
 /** Cleans up after a killed copy or rewind, unless a worker is running on the data directory. */
 async function settle(dataDirectory: string): Promise<void> {
-  if (whyUnsafeForRoot(dataDirectory) !== null) return;
   if (existsSync(dirname(dataDirectory)) && !(await workerRuns(dataDirectory)))
     await settleDataDirectory(dataDirectory);
 }
@@ -161,7 +166,11 @@ interface FileLayer extends SourceContents {
 
 function configLayer(path: string | null): FileLayer {
   if (path === null) return { entries: [], unknown: [], notes: [], problems: [] };
-  const { entries, problems } = readConfigurationFile(path);
+  const read = (): ReturnType<typeof readConfigurationFile> => readConfigurationFile(path);
+  const own = read();
+  // Root's file may be closed to the user whose rights the command has taken.
+  const { entries, problems } =
+    own.problems.length > 0 && resolveRoute(path).uid === null ? asRoot(read) : own;
   return { ...entriesOfFile(entries, 'file'), notes: misspeltLines(entries), problems };
 }
 

@@ -1,6 +1,6 @@
 /**
  * Preloaded into the programs of one host to shift their wall clock. The offset in seconds is in the file
- * WALL_CLOCK_OFFSET (eight bytes, native byte order), and may change at any time. Monotonic clocks are
+ * TESTBED_CLOCK_OFFSET (eight bytes, native byte order), and may change at any time. Monotonic clocks are
  * unaffected. libfaketime does this too, but shares a semaphore that root's and PostgreSQL's processes cannot
  * both open.
  */
@@ -18,7 +18,7 @@ static const volatile int64_t *offset;
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
 
 __attribute__((constructor)) static void open_offset(void) {
-    const char *path = getenv("WALL_CLOCK_OFFSET");
+    const char *path = getenv("TESTBED_CLOCK_OFFSET");
     int file = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) return;
     void *page = mmap(NULL, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);

@@ -31,7 +31,7 @@ export class WallClocks {
   /** The environment for a host's processes. Its clock is correct until `set` is called. */
   environmentOf(host: string): Readonly<Record<string, string>> {
     writeFileSync(this.#offsetOf(host), Buffer.alloc(8));
-    return { LD_PRELOAD: this.#library, WALL_CLOCK_OFFSET: this.#offsetOf(host) };
+    return { LD_PRELOAD: this.#library, TESTBED_CLOCK_OFFSET: this.#offsetOf(host) };
   }
 
   /** Sets a host's clock `seconds` ahead of this machine's, with immediate effect. */

@@ -4,9 +4,7 @@
  * change the server's files, so they are read only with that user's rights.
  */
 
-import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { Command } from 'commander';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
@@ -15,6 +13,7 @@ import { resolveKeywords } from '../../postgres/client/connection-parameters.js'
 import { classifyFailure, type FailureKind } from '../../postgres/client/failure.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
 import { type Account, accountOwning } from '../../process/accounts.js';
+import { mayReadProgram } from '../../process/become-owner.js';
 import { actingAs, switchUser } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { findDataDirectory, localConninfo } from '../../process/data-directory.js';
@@ -149,16 +148,6 @@ function serverAtSocket(given: string): LocalServer | null {
   const { host, port } = parseTarget(given);
   const owner = accountOwning(join(host, `.s.PGSQL.${port}`));
   return owner && { owner, address: withKeywords('', { host, port: String(port) }), workerConninfo: '' };
-}
-
-/** A command reads further files of the program, which may lie in a folder that only root can enter. */
-function mayReadProgram(): boolean {
-  try {
-    closeSync(openSync(fileURLToPath(import.meta.url), 'r'));
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** The owner's own role comes first. pg_hba.conf may admit only the workers' role. */

@@ -100,6 +100,10 @@ export class LostClients {
 const installedPoolPassword = (): string | null =>
   passwordInUserlist(readFileOrEmpty(join(installedProxyFolder(), 'userlist.txt')));
 
+/** The server names the process, and a worker that root has started may signal root's too. */
+const isOfUser = (pid: number): boolean =>
+  new RegExp(`^Uid:\\s+${process.geteuid?.()}\\s`, 'm').test(readFileOrEmpty(`/proc/${pid}/status`));
+
 async function endServerSessions(
   client: pg.Client,
   sockets: readonly UnansweredSocket[],
@@ -110,6 +114,6 @@ async function endServerSessions(
   const sessions = await queryRows<{ pid: number; host: string; port: number }>(client, sessionsSql, [ports]);
   const lost = sessions.filter((session) => isLostPeer(sockets, session, unansweredLimitMs(keepalives)));
   // pg_terminate_backend sends the same signal, but does not let the workers' role end a superuser's session.
-  for (const { pid } of lost) process.kill(pid, 'SIGTERM');
+  for (const { pid } of lost) if (process.getuid?.() !== 0 || isOfUser(pid)) process.kill(pid, 'SIGTERM');
   return lost.map(({ host }) => host);
 }

@@ -2,8 +2,10 @@
  * libpq's password file: lines of host:port:database:user:password, where `*` matches anything and `\`
  * escapes. A file that others may access is ignored.
  */
+
 import { readFileSync, statSync } from 'node:fs';
 import { defaultSocketFolders, type Target } from './node-address.js';
+import { openSecretFile } from './secret-files.js';
 import { inHome } from './service-file.js';
 
 const field = String.raw`((?:\\.|[^:\\])*)`;
@@ -48,5 +50,9 @@ export function passwordInLines(lines: readonly string[], target: Target): strin
 
 /** An empty path means ~/.pgpass. */
 export function passwordFromFile(path: string | undefined, target: Target): string | undefined {
-  return passwordInLines(formatLines(path || (inHome('.pgpass') ?? '')), target);
+  const file = path || (inHome('.pgpass') ?? '');
+  return passwordInLines(
+    openSecretFile(file, () => formatLines(file)),
+    target,
+  );
 }

@@ -1,10 +1,12 @@
 /** libpq's connection service files: the user's file first, then the system's. */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { isKeyword } from '../../core/formats/conninfo.js';
 import { messageOf } from '../../text/error-text.js';
 import { ConninfoError } from './failure.js';
+import { openSecretFile, ownPath } from './secret-files.js';
 
 /** The directory is compiled into libpq. These are Debian's, the PGDG RPMs', Red Hat's and the sources'. */
 const systemDirectories = ['/etc/postgresql-common', '/etc/sysconfig/pgsql', '/etc', '/usr/local/pgsql/etc'];
@@ -12,7 +14,7 @@ const systemDirectories = ['/etc/postgresql-common', '/etc/sysconfig/pgsql', '/e
 /** A path in the home directory, or undefined for a user who has none. */
 export function inHome(path: string): string | undefined {
   try {
-    return join(homedir(), path);
+    return ownPath(join(homedir(), path));
   } catch {
     return undefined;
   }
@@ -37,8 +39,12 @@ function serviceFiles(given: string | undefined): readonly string[] {
 export function readService(name: string, servicefile: string | undefined): ReadonlyMap<string, string> {
   const files = serviceFiles(servicefile);
   for (const file of files) {
-    const found = serviceIn(file, name);
-    if (found !== null) return found;
+    const read = (): ReadonlyMap<string, string> | null => serviceIn(file, name);
+    const found = servicefile === undefined ? read() : openSecretFile(file, read);
+    if (found === null) continue;
+    // A registered conninfo can name a servicefile too.
+    if (servicefile === undefined) for (const value of found.values()) ownPath(value);
+    return found;
   }
   const where = files.length === 0 ? ': there is no service file' : ` in ${files.join(' or ')}`;
   throw new ConninfoError(

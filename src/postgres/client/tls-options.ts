@@ -1,4 +1,5 @@
 /** Converts libpq's ssl* keywords and its files in ~/.postgresql to the options of Node's TLS client. */
+
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -15,6 +16,7 @@ import { memoize } from '../../core/formats/memoize.js';
 import { messageOf } from '../../text/error-text.js';
 import type { Keywords } from './connection-parameters.js';
 import { ConnectionError } from './failure.js';
+import { openSecretFile } from './secret-files.js';
 import { inHome } from './service-file.js';
 
 /** The files are read for each connection, so that a renewed certificate is used. Only parsing is cached. */
@@ -153,7 +155,9 @@ function clientCertificate(found: Keywords): { readonly cert?: string; readonly 
   const keyPath = pathOf(found, 'sslkey', 'postgresql.key');
   return {
     cert: loading(`certificate file "${path}"`, () => readFileSync(path, 'utf8')),
-    key: loading(`private key file "${keyPath}"`, () => privateKey(keyPath, found.get('sslpassword') ?? '')),
+    key: loading(`private key file "${keyPath}"`, () =>
+      openSecretFile(keyPath, () => privateKey(keyPath, found.get('sslpassword') ?? '')),
+    ),
   };
 }
 

@@ -37,7 +37,8 @@ export class ConsoleUndo {
     this.#child = spawn('psql', ['-X', '-w', '-d', conninfo, '-f', '-', ...commands], {
       env: {
         ...inherited,
-        PATH: binDirectory === null ? PATH : binDirectory + delimiter + PATH,
+        // The server's user chooses that folder, so root runs nothing from it.
+        PATH: binDirectory === null || process.getuid?.() === 0 ? PATH : binDirectory + delimiter + PATH,
         PGPASSWORD: keywordOf(login, 'password'),
         PGCONNECT_TIMEOUT: '10',
       },

@@ -142,7 +142,7 @@ async function copyFile({ client, took }: Copier, from: string, to: string): Pro
   const file = openSync(to, 'w', 0o600);
   try {
     const owner = statSync(dirname(to));
-    if (process.getuid?.() === 0) chownSync(to, owner.uid, owner.gid);
+    if (process.geteuid?.() === 0) chownSync(to, owner.uid, owner.gid);
     let offset = 0;
     for (;;) {
       // Encoded as text, because the driver reads even binary values as strings.

@@ -149,7 +149,7 @@ export function replaceByLink(path: string, target: string): void {
   removeEntry(temporary);
   symlinkSync(target, temporary);
   const owner = statSync(dirname(path));
-  if (process.getuid?.() === 0) lchownSync(temporary, owner.uid, owner.gid);
+  if (process.geteuid?.() === 0) lchownSync(temporary, owner.uid, owner.gid);
   // Only a folder cannot be replaced in one go.
   if (!isLink(path) && existsSync(path) && statSync(path).isDirectory()) removeEntry(path);
   moveEntry(temporary, path);

@@ -129,7 +129,7 @@ async function duplicate(from: string, to: string, mayLink: boolean): Promise<vo
   else if (stats.isSymbolicLink()) await symlink(await readlink(from), to);
   else if (stats.isFile()) await copyFile(from, to);
   else throw Object.assign(new Error(`${from} cannot be copied`), { code: 'ENOTSUP' });
-  if (process.getuid?.() === 0) await lchown(to, stats.uid, stats.gid);
+  if (process.geteuid?.() === 0) await lchown(to, stats.uid, stats.gid);
   if (stats.isSymbolicLink()) return;
   await chmod(to, stats.mode);
   await utimes(to, stats.atime, stats.mtime);

@@ -175,7 +175,7 @@ export function hasOutsideParts(dataDirectory: string): boolean {
 
 /** The removal would stop halfway at a folder of another user. */
 async function refuseLockedFolders(dataDirectory: string): Promise<void> {
-  if (process.getuid?.() === 0) return;
+  if (process.geteuid?.() === 0) return;
   for (const { path, kind, stats, isForeign } of await oddFiles(dataDirectory)) {
     const isOfWalDisk = path === 'pg_wal/lost+found' && externalWalPath(dataDirectory) !== null;
     const isSpared = path === 'lost+found' || isOfWalDisk || /^pg_tblspc\/\d+(\/(?!PG_)|$)/.test(path);

@@ -119,9 +119,8 @@ export async function discardInnerCopy(dataDirectory: string): Promise<void> {
   const folder = innerFolderOf(dataDirectory);
   const copy = [dirname(folder), folder].some(isLink) ? null : recordIn(folder);
   if (copy === null) return;
-  // Without this record, nobody would find the other folders. Root does not trust the paths in it.
-  if (copy.home === realpathSync(folder) && process.getuid?.() !== 0)
-    return void (await removeRestoreCopy(copy));
+  // Without this record, nobody would find the other folders.
+  if (copy.home === realpathSync(folder)) return void (await removeRestoreCopy(copy));
   await stopRestoreCopy({ folder: realpathSync(folder) });
   await removeFolder(folder);
 }

@@ -46,7 +46,7 @@ export async function makeSideFolder(dataDirectory: string, purpose: SidePurpose
 
 /** Gives a file that root has created to the owner of the data directory. */
 export async function giveToOwner(dataDirectory: string, path: string): Promise<void> {
-  if (process.getuid?.() !== 0) return;
+  if (process.geteuid?.() !== 0) return;
   const { uid, gid } = await stat(dataDirectory);
   await lchown(path, uid, gid);
 }

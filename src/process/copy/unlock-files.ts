@@ -44,7 +44,7 @@ export async function unlockFiles(dataDirectory: string): Promise<Unlocked> {
   return { lockedFolders, relock };
 }
 
-const isRoot = () => process.getuid?.() === 0;
+const isRoot = () => process.geteuid?.() === 0;
 
 /** Returns true if the mode and the owner must be restored later. */
 async function unlock(dataDirectory: string, { path, stats, isForeign }: OddFile): Promise<boolean> {

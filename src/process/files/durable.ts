@@ -22,16 +22,18 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { withOwnRights } from '../change-user.js';
+import { asRoot, withOwnRights } from '../change-user.js';
 import { type Access, fileBehind, hasCode, type Ids, mayKeepOwner, temporaryFor } from './access.js';
-import { withRightsAt } from './user-rights.js';
+import { isInTrustedFolder, withRightsAt } from './user-rights.js';
 
 /**
  * Writes a file of pgkeeper's own. By default it gets mode 0600 and the owner of its folder. A symbolic link
  * at `path` is replaced, not followed.
  */
 export function replaceFile(path: string, content: string | Uint8Array, given: Partial<Access> = {}): void {
-  withRightsAt(dirname(path), () => replace(path, content, given));
+  const work = (): void => withRightsAt(dirname(path), () => replace(path, content, given));
+  if (isInTrustedFolder(path)) asRoot(work);
+  else work();
 }
 
 function replace(path: string, content: string | Uint8Array, given: Partial<Access>): void {

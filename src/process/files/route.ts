@@ -50,3 +50,9 @@ export function resolveRoute(path: string): Route {
 export function foreignLinkOn({ uid, link, endUid }: Route): string | null {
   return uid === endUid ? null : link;
 }
+
+/** Null unless a link would choose whose rights root takes for this data directory. */
+export function whyUnsafeForRoot(dataDirectory: string): string | null {
+  const link = process.geteuid?.() === 0 ? foreignLinkOn(resolveRoute(dataDirectory)) : null;
+  return link === null ? null : `${link} is a link to a place of another user, so root does not follow it`;
+}

@@ -14,6 +14,7 @@ import type { Guard } from '../../ports.js';
 import { messageOf } from '../../text/error-text.js';
 import { addressesOf } from '../abstract-socket.js';
 import { signalProcess } from '../processes.js';
+import { ownIdentity } from '../run-command.js';
 import { listenersOf, ownsAny, rivalsOf } from '../socket-owners.js';
 import { encodeOrder, type GuardMeeting, guardMeeting } from './guard-protocol.js';
 
@@ -245,6 +246,7 @@ export class GuardLink implements Guard {
     try {
       const env = { ...process.env, ...this.#options.environment?.() };
       const child = spawn(program, args, {
+        ...ownIdentity(),
         detached: true,
         stdio: ['pipe', 'inherit', 'inherit'],
         cwd: '/',

@@ -230,13 +230,14 @@ function startBySocket({ startSocket }: InstalledUnit): Promise<string> {
 }
 
 async function startAsRoot({ name }: InstalledUnit, timeoutMs: number): Promise<string> {
+  const options = { timeoutMs, readsAll: true, keepsRoot: true };
   // A restart would interrupt a start that is under way. An active unit ignores a start, also without a server.
-  const state = await runProgram('systemctl', ['is-active', name], { timeoutMs, readsAll: true });
+  const state = await runProgram('systemctl', ['is-active', name], options);
   const args = [
     state.output.trim() === 'active' ? 'restart' : 'start',
     '--no-block',
     '--job-mode=fail',
     name,
   ];
-  return (await runProgram('systemctl', args, { timeoutMs, readsAll: true })).output;
+  return (await runProgram('systemctl', args, options)).output;
 }

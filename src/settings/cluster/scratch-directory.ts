@@ -1,7 +1,9 @@
 /** A temporary folder that postgres takes for a data directory, so that it reads configuration files there. */
+
 import { chown, mkdir, mkdtemp, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { removeScratch } from '../../process/files/scratch.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 
 /** A postmaster empties pg_notify before it reads pg_hba.conf. */
@@ -20,7 +22,7 @@ export async function withScratch<T>(
     const written = { 'postgresql.auto.conf': '', ...files };
     for (const name of folders) await mkdir(join(folder, name));
     for (const [name, content] of Object.entries(written)) await writeFile(join(folder, name), content);
-    if (process.getuid?.() === 0) {
+    if (process.geteuid?.() === 0) {
       const { uid, gid } = await stat(dataDirectory);
       for (const name of [...folders, ...Object.keys(written), '.'])
         await chown(join(folder, name), uid, gid);
@@ -31,6 +33,7 @@ export async function withScratch<T>(
     if (!copy.ok) throw new Error(describeFailure('copying pg_control', copy, timeoutMs));
     return await work(folder);
   } finally {
-    await rm(folder, { recursive: true, force: true });
+    if (process.geteuid?.() === 0) removeScratch(folder);
+    else await rm(folder, { recursive: true, force: true });
   }
 }

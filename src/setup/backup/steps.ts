@@ -1,7 +1,7 @@
 /** The steps of `backup setup`. Each records its change, and how to undo it if a later check fails. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { actingAs, withRightsOf } from '../../process/change-user.js';
+import { actingAs, asRootAsync, withRightsOf } from '../../process/change-user.js';
 import { fileBehind } from '../../process/files/access.js';
 import { removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
 import { printStderr } from '../../terminal/output.js';
@@ -51,7 +51,7 @@ export function hostSteps(ready: HostPlan): readonly SetupStep[] {
   const step = (text: string, changes: readonly Change[], work: Undo): SetupStep => ({
     text,
     changes,
-    run: () => orRollBack(undos, 'the changes on this host', work),
+    run: () => asRootAsync(() => orRollBack(undos, 'the changes on this host', work)),
   });
   const steps: SetupStep[] = [];
   if (folder?.needsOwner === true)

@@ -1,18 +1,17 @@
-/** The server's user chooses config_file, hba_file and ident_file. That must not let it choose what root writes. */
-import { basename } from 'node:path';
+/** Root edits the server's files with the rights of the server's user. This finds, before the first change, where those fail. */
+import { dirname } from 'node:path';
+import { realOf } from '../../process/files/lookup.js';
 import { resolveRoute } from '../../process/files/route.js';
+import { isInTrustedFolder } from '../../process/files/user-rights.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { isRoot } from './owner.js';
 
-const usualName = /^(postgresql|(pg_)?(hba|ident)\b.*)\.conf$/;
-
-/** Root edits a file of another user only if it exists, has a usual name, and no user's link leads there. */
 export function refuseForeignFile(file: string, ownerUid: number): void {
-  if (!isRoot()) return;
-  const { endUid, exists, link } = resolveRoute(file);
-  if (endUid === ownerUid || (exists && link === null && usualName.test(basename(file)))) return;
+  if (process.geteuid?.() !== 0 || resolveRoute(dirname(realOf(file))).endUid === ownerUid) return;
+  if (isInTrustedFolder(file) && resolveRoute(file).exists) return;
   throw refused(
-    `the server's files name ${file}, which leads to a place of another user, so root does not edit it`,
-    ['If that is right, give the file or its directory to the owner of the data directory.'],
+    `the server's files name ${file}, which lies in a directory of another user, so root does not edit it`,
+    [
+      'If that is right, give that directory to the owner of the data directory. If it holds postgresql.conf, you can name it with -D instead.',
+    ],
   );
 }

@@ -3,8 +3,10 @@
  * are complete. An interruption therefore leaves nothing that looks like a data directory, and the directory
  * may be a mount point.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { asRoot } from '../../process/change-user.js';
 import { forgetAside } from '../../process/copy/kept-files.js';
 import { clearUnfinished, endOrphans } from '../../process/copy/unfinished-data.js';
 import { flush, moveEntry, removeEntry } from '../../process/files/durable.js';
@@ -29,8 +31,10 @@ export function isVacant(dataDirectory: string): boolean {
 }
 
 export function makeDataDirectory(owner: ServerOwner, dataDirectory: string): void {
-  makeFolderFor(owner, dataDirectory);
-  makePrivate(owner, dataDirectory);
+  asRoot(() => {
+    makeFolderFor(owner, dataDirectory);
+    makePrivate(owner, dataDirectory);
+  });
   flush(dataDirectory);
 }
 

@@ -15,11 +15,13 @@ import { homedir } from 'node:os';
 import { dirname } from 'node:path';
 import { currentInvocation, otherOwnerHint } from '../../cluster/connection/server-owner.js';
 import { type Account, lookUpAccount } from '../../process/accounts.js';
+import { asRoot } from '../../process/change-user.js';
 import { type Owner, ownerOfServers } from '../../process/default-owner.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { makeFolder } from '../../process/files/durable.js';
-import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
-import { foreignLinkOn, resolveRoute } from '../../process/files/route.js';
+import { foreignLinkOn, resolveRoute, whyUnsafeForRoot } from '../../process/files/route.js';
+import { withRightsAt } from '../../process/files/user-rights.js';
+import { variablesForOthers } from '../../process/run-command.js';
 import { refused } from '../../terminal/exit-codes.js';
 
 export type ServerOwner = Account;
@@ -43,8 +45,8 @@ export function ownerFor(dataDirectory: string): ServerOwner {
 
 /** Runs a program as the owner, and says whether it succeeded. */
 export function succeedsAs({ uid, gid }: Owner, program: string, args: readonly string[]): boolean {
-  const options = { cwd: '/', stdio: 'ignore', ...(isRoot() ? { uid, gid } : {}) } as const;
-  return spawnSync(program, args, options).status === 0;
+  const asOther = isRoot() ? { uid, gid, env: variablesForOthers(), detached: true } : {};
+  return asRoot(() => spawnSync(program, args, { cwd: '/', stdio: 'ignore', ...asOther })).status === 0;
 }
 
 export function mayWrite(owner: Owner, folder: string): boolean {
@@ -63,7 +65,7 @@ export function refuseUnusableFolder(owner: Owner, folder: string, hint: string)
 
 /** Makes the folder and its missing parents for the owner. */
 export function makeFolderFor(owner: Owner, folder: string): void {
-  makeFolder(folder, 0o700, owner);
+  withRightsAt(folder, () => makeFolder(folder, 0o700, owner));
 }
 
 /** Gives a folder to the owner alone. It is checked after it is open, so no link can take its place meanwhile. */

@@ -4,7 +4,7 @@
  */
 
 import { existsSync, statSync } from 'node:fs';
-import { basename, dirname, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { foreignLinkOn, resolveRoute } from '../../process/files/route.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
@@ -15,7 +15,11 @@ import { isRoot, mayWrite, refuseUnusableFolder, type ServerOwner, succeedsAs } 
 export const privateFolderName = '.pgkeeper';
 
 /** pgkeeper's own folders, and the private folder of a host whose user has another home. */
-const usualFolder = /^\/(etc|var\/lib)\/pgkeeper$|^\/(var\/lib|home)\/\w+\/\.pgkeeper$/;
+const usualFolder =
+  /^\/(etc|var\/lib)\/pgkeeper$|^\/(var\/lib|home)\/(postgres|postgresql|pgsql)\/\.pgkeeper$/;
+
+export const isUsualPlace = (owner: ServerOwner, passfile: string): boolean =>
+  usualFolder.test(dirname(passfile)) || dirname(passfile) === join(owner.home, privateFolderName);
 
 /** Why root must not read the file or give it away. Null if it may, and for other users. */
 export function whyForeignPassfile(owner: ServerOwner, passfile: string): string | null {
@@ -51,18 +55,14 @@ export function refuseUnusablePassfile(
   const reason = whyForeignPassfile(owner, passfile);
   if (reason !== null) throw refused(reason, ['Move it away, or use another password file.']);
   const isNamed = named.some((path) => path !== undefined && resolve(path) === passfile);
-  if (
-    isNamed ||
-    isPrivate ||
-    usualFolder.test(folder) ||
-    existsSync(passfile) ||
-    mayWrite(owner, nearestExisting(folder))
-  )
-    return;
+  const isOwners = existsSync(passfile) && statSync(passfile).uid === owner.uid && !isPrivate;
+  const place = nearestExisting(isPrivate ? dirname(folder) : folder);
+  if (isNamed || isUsualPlace(owner, passfile) || isOwners || mayWrite(owner, place)) return;
+  if (isPrivate && existsSync(folder) && statSync(folder).uid === owner.uid) return;
   throw refused(
     `the cluster keeps its password in ${passfile}, where the user ${owner.name} may not create a file`,
     [
-      `If that place is right, create the file first: install -D -o ${owner.name} -m 600 /dev/null ${shellWord(passfile)}`,
+      `If that place is right, create it first: ${isPrivate ? `install -d -o ${owner.name} -m 700 ${shellWord(folder)}` : `install -D -o ${owner.name} -m 600 /dev/null ${shellWord(passfile)}`}`,
     ],
   );
 }

@@ -8,7 +8,8 @@ import { randomBytes } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { passwordFromFile } from '../../postgres/client/passfile.js';
 import { isAmbiguousPassword } from '../../postgres/client/saslprep.js';
-import { withRightsOf } from '../../process/change-user.js';
+import { ownPath } from '../../postgres/client/secret-files.js';
+import { asRoot, withRightsOf } from '../../process/change-user.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { splitServerLines } from '../../process/passfile-lines.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
@@ -21,7 +22,7 @@ import {
 import { isSupervised } from '../../terminal/supervisor.js';
 import type { SetupOptions } from './options.js';
 import { isRoot, makeFolderFor, makePrivate, mayWrite, type ServerOwner } from './owner.js';
-import { privateFolderName, whyForeignPassfile } from './passfile-path.js';
+import { isUsualPlace, privateFolderName, whyForeignPassfile } from './passfile-path.js';
 
 export const workerRole = 'pgkeeper';
 
@@ -63,7 +64,10 @@ export function askPassword(role: string): Promise<string> {
 
 export function storedPassword(owner: ServerOwner, passfile: string, user: string): string | undefined {
   if (whyForeignPassfile(owner, passfile) !== null) return undefined;
-  return passwordFromFile(passfile, { host: '', calledHost: '', port: 0, database: '', user });
+  const read = (path: string): string | undefined =>
+    passwordFromFile(path, { host: '', calledHost: '', port: 0, database: '', user });
+  // The operator may have copied the file here, as root.
+  return read(isUsualPlace(owner, passfile) ? ownPath(passfile) : passfile);
 }
 
 /**
@@ -71,6 +75,11 @@ export function storedPassword(owner: ServerOwner, passfile: string, user: strin
  * has that line: the operator may have copied it here as root, and libpq must be able to use it as the owner.
  */
 export function storePassword(owner: ServerOwner, passfile: string, role: string, password: string): void {
+  // refuseUnusablePassfile has accepted the place.
+  asRoot(() => writePassword(owner, passfile, role, password));
+}
+
+function writePassword(owner: ServerOwner, passfile: string, role: string, password: string): void {
   const escaped = (text: string): string => text.replace(/[\\:]/g, '\\$&');
   const start = `*:*:*:${escaped(role)}:`;
   const reason = whyForeignPassfile(owner, passfile);

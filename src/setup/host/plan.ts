@@ -1,5 +1,7 @@
 /** The steps of `init`, `join` and `uninstall`. Each is printed once: in a plan, or when it runs. */
 
+import type { Account } from '../../process/accounts.js';
+import { actingAs } from '../../process/change-user.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { printStderr, wrapped } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
@@ -41,6 +43,11 @@ export function showPlan(title: string, steps: readonly Step[], notes: readonly 
 }
 
 const againHint = 'Fix the cause and run the same command again. It continues from here.';
+
+/** Root runs them with the rights of the server's user. A step that needs root's own says so with asRoot. */
+export function runStepsAs(owner: Account, steps: readonly Step[]): Promise<void> {
+  return actingAs(owner, () => runSteps(steps));
+}
 
 export async function runSteps(steps: readonly Step[]): Promise<void> {
   for (const [i, step] of steps.entries()) {

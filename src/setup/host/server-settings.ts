@@ -1,17 +1,20 @@
 /** The block that `init` and `join` write at the end of postgresql.conf. */
 
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { formatConninfo } from '../../core/formats/conninfo.js';
 import { requiringToken, tokenSetting } from '../../http/token.js';
+import { asRoot } from '../../process/change-user.js';
 import { settingLine } from '../../process/configuration-change.js';
 import { parseLine } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
+import { removeScratch } from '../../process/files/scratch.js';
+import { isGivenByCaller } from '../../process/files/user-rights.js';
 import { bytesOfText } from '../../process/raw-text.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { runProgram } from '../../process/run-command.js';
@@ -209,12 +212,19 @@ export async function serverComplaints(
     const reasons = output.split('\n').filter((line) => !/contains errors|skipping missing/.test(line));
     return ok ? [] : reasons.map((line) => line.replace(/^.*?[A-Z]+: {2}| in file ".*$/g, ''));
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    removeScratch(folder);
   }
 }
 
 /** Makes the folder that socketFolder chose, if that is a new one. */
 export function makeSocketFolder(owner: ServerOwner, settings: SettingValues): void {
   const folder = settings['unix_socket_directories'] ?? '';
-  if (/^\/[^,]*$/.test(folder)) makeFolderFor(owner, folder);
+  if (!/^\/[^,]*$/.test(folder)) return;
+  // The value may come from the server's files.
+  if (
+    isGivenByCaller(folder) ||
+    /^(\/var)?\/run\/postgresql$|^\/var\/lib\/pgkeeper\/socket-[\w-]+$/.test(folder)
+  )
+    asRoot(() => makeFolderFor(owner, folder));
+  else makeFolderFor(owner, folder);
 }

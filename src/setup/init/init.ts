@@ -19,7 +19,7 @@ import { newServerRules, workerRules } from '../host/hba-rules.js';
 import { backupEnding, editFile, findBlock, withBlock } from '../host/marked-block.js';
 import { createServer } from '../host/new-server.js';
 import { storePassword, workerRole } from '../host/password.js';
-import { dryRunEnd, listLines, runSteps, type Step, showPlan } from '../host/plan.js';
+import { dryRunEnd, listLines, runStepsAs, type Step, showPlan } from '../host/plan.js';
 import { makeSocketFolder, removeSettings, writeSettings } from '../host/server-settings.js';
 import { migrationAs, withSuperuser } from '../host/superuser.js';
 import {
@@ -67,7 +67,7 @@ export async function runInit(options: InitOptions & FirstHostOptions): Promise<
   );
   if (options.dryRun !== true) {
     if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
-    await runSteps(steps);
+    await runStepsAs(ready.login.owner, steps);
     await untilReady();
   }
   const commands = joinCommands(ready, options);

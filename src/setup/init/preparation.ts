@@ -9,6 +9,7 @@ import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
 import { servesPools } from '../../postgres/upkeep/pool-module.js';
+import { withRightsOf } from '../../process/change-user.js';
 import { type DataDirectory, resolveDataPath } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { findPostgres } from '../../process/find-postgres.js';
@@ -164,7 +165,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
   const owner = ownerFor(dataDirectory);
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
   const managerNotes = await refuseOtherManagers(dataDirectory, options);
-  finishNewServer(dataDirectory);
+  withRightsOf(owner, () => finishNewServer(dataDirectory));
   const directory = existingServer(options, dataDirectory);
   const earlier = (directory === null ? null : settingsInBlock(directory.configFile)) ?? {};
   const login = {

@@ -3,7 +3,7 @@ import { lstatSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type pg from 'pg';
 import { contentHere, type PathContent, type PathContents } from '../../process/authentication-files.js';
-import { fileBehind, hasCode, type Ids } from '../../process/files/access.js';
+import { hasCode, type Ids } from '../../process/files/access.js';
 import { makeFolder, moveEntry, replaceFile } from '../../process/files/durable.js';
 import { readUsersFile } from '../../process/files/user-rights.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
@@ -64,8 +64,6 @@ export function writeContents(contents: PathContents, owner: Ids, keepsCopies: b
     if (hasContent(path, content)) continue;
     const present = contentHere({ path, isFolder: content.kind === 'folder' });
     const folder = content.kind === 'folder' ? path : dirname(path);
-    for (let above = folder; above !== dirname(above); above = dirname(above))
-      if (entryAt(above) !== undefined) fileBehind(above);
     if (content.kind === 'missing') {
       moveAside(path);
       continue;

@@ -24,7 +24,7 @@ import { backupEnding } from '../host/marked-block.js';
 import { makeDataDirectory } from '../host/new-server.js';
 import { nodeRequestOf } from '../host/options.js';
 import { storePassword } from '../host/password.js';
-import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { dryRunEnd, runStepsAs, type Step, showPlan } from '../host/plan.js';
 import { type HostSteps, hostSetupJson } from '../host-setup/host-plan.js';
 import { restartOwedText } from '../node/gate-setting.js';
 import { endIdleWorker } from '../node/idle-worker.js';
@@ -95,7 +95,7 @@ export async function runJoin(options: HostJoinOptions): Promise<ExitCode> {
       'Add --force to replace it.',
     ]);
   if (restartFor.length > 0) await refuseRestartWithoutConsent(options, restartFor.join(', '));
-  await runSteps(steps).finally(() => outcome.keptWal?.end());
+  await runStepsAs(ready.owner, steps).finally(() => outcome.keptWal?.end());
   const missing = await findMissingSetup(ready, host.parts);
   const problems = host.parts.length === 0 ? null : findProblems(ready);
   if (options.json === true)

@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';
-import { switched } from '../../process/run-command.js';
+import { startAs } from '../../process/run-command.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { printStderr } from '../../terminal/output.js';
 import { runtimePath } from '../../terminal/runtime-path.js';
@@ -34,19 +34,19 @@ function run({ server, conninfo, owner }: PreparedJoin, args: readonly string[])
   // The operator's variables for PostgreSQL were meant for --from. Root's others may hold secrets.
   const kept = isRoot() ? /^(PATH|LANG|LC_.*|TZ)$/ : /^(?!PG)|^PGKEEPER_/;
   const variables = Object.entries(process.env).filter(([name]) => kept.test(name));
-  const child = switched(
-    runtimePath(),
-    [resolve(process.argv[1] ?? ''), ...args, '-w', '-d', login],
-    isRoot() ? owner : {},
+  const words = [resolve(process.argv[1] ?? ''), ...args, '-w', '-d', login];
+  const result = startAs(isRoot() ? owner : {}, runtimePath(), words, (file, all, ids) =>
+    spawnSync(file, all, {
+      ...ids,
+      // In a session of its own, the other user's process cannot type into root's terminal.
+      ...{ detached: isRoot() },
+      cwd: '/',
+      env: { ...Object.fromEntries(variables), HOME: owner.home, USER: owner.name, PGDATA: dataDirectory },
+      stdio: ['ignore', 'pipe', 'pipe'],
+      encoding: 'utf8',
+      timeout: timeoutMs,
+    }),
   );
-  const result = spawnSync(child.program, child.args, {
-    ...child.identity,
-    cwd: '/',
-    env: { ...Object.fromEntries(variables), HOME: owner.home, USER: owner.name, PGDATA: dataDirectory },
-    stdio: ['ignore', 'pipe', 'pipe'],
-    encoding: 'utf8',
-    timeout: timeoutMs,
-  });
   return { stdout: result.stdout ?? '', stderr: result.error?.message ?? result.stderr };
 }
 

@@ -1,5 +1,7 @@
 /** Ends the worker of a node that `pgkeeper stop` has stopped, so that `init` or `join` can move its data aside. */
+
 import { pollUntil } from '../../poll-until.js';
+import { asRoot } from '../../process/change-user.js';
 import { workerPid, workerRuns } from '../../process/single-worker.js';
 import { isMarkedStopped } from '../../process/stop-mark.js';
 import { installedUnit } from '../../process/systemd/installed-units.js';
@@ -24,7 +26,7 @@ export async function endIdleWorker(dataDirectory: string): Promise<() => Promis
   const units: string[] = [];
   for (const unit of installedServices(dataDirectory).workers)
     if ((await unitProperty(unit, 'ActiveState')) === 'active') units.push(unit);
-  const pid = units.length > 0 ? null : workerPid(dataDirectory);
+  const pid = units.length > 0 ? null : asRoot(() => workerPid(dataDirectory));
   if (units.length > 0) await systemctl('stop', ...units);
   else if (pid !== null) process.kill(pid, 'SIGTERM');
   const hasEnded = async (): Promise<boolean> => !(await workerRuns(dataDirectory));

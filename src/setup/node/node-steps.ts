@@ -4,6 +4,7 @@ import type { Session } from '../../cluster/connection/session.js';
 import { setReplicationHost } from '../../cluster/requests/replication-host.js';
 import { addVoter, setZone } from '../../cluster/requests/zones.js';
 import { pollUntil } from '../../poll-until.js';
+import { asRootAsync } from '../../process/change-user.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import type { SettingValues, SetupOptions } from '../host/options.js';
@@ -22,7 +23,7 @@ export function installSteps({ services }: LocalServer): readonly Step[] {
   ];
   const text = [`install ${files.join(' and ')}`, ...switches].join('; ');
   const lines = ['install these systemd files:', ...files, ...switches.map((one) => `and ${one}`)];
-  return [{ text, lines, run: () => installServices(services), isPreparatory: true }];
+  return [{ text, lines, run: () => asRootAsync(() => installServices(services)), isPreparatory: true }];
 }
 
 export function workerSteps({ services }: LocalServer): readonly Step[] {

@@ -3,6 +3,7 @@
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
 import { pollUntil } from '../../poll-until.js';
+import { asRootAsync, withRightsOf } from '../../process/change-user.js';
 import { resolveDataPath } from '../../process/data-directory.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { listNames } from '../../process/files/lookup.js';
@@ -20,7 +21,7 @@ import { shellWord } from '../../text/shell-word.js';
 import { s3Flags } from '../backup/s3-options.js';
 import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
 import { ownerFor, succeedsAs } from '../host/owner.js';
-import { runSteps, type Step } from '../host/plan.js';
+import { runStepsAs, type Step } from '../host/plan.js';
 import { directoryAt, type LocalServer } from '../node/local-server.js';
 import { isOn } from './cluster-verdict.js';
 import { type Inspection, inspectPatroni, removeRecord, writeRecord } from './inspect.js';
@@ -203,7 +204,7 @@ export function aroundPatroni(
   return [
     ...when(patroni !== null, {
       text: 'pause Patroni on all members',
-      run: () => pausePatroni(inspection, isLeader),
+      run: () => asRootAsync(() => pausePatroni(inspection, isLeader)),
     }),
     ...steps.filter(({ isPreparatory }) => isPreparatory),
     ...when(usesSystemd, {
@@ -214,14 +215,14 @@ export function aroundPatroni(
       run: () => {
         writeRecord(inspection);
         if (server.services !== null) startAtBoot(directoryAt(dataDirectory));
-        return disableUnits(inspection);
+        return asRootAsync(() => disableUnits(inspection));
       },
     }),
     {
       text: 'end Patroni, and take over its files; the server keeps running',
       run: async () => {
         writeRecord(inspection);
-        if (patroni !== null) await killPatroni(patroni, inspection, server.timeoutMs);
+        if (patroni !== null) await asRootAsync(() => killPatroni(patroni, inspection, server.timeoutMs));
         releaseFiles(directoryAt(dataDirectory));
       },
     },
@@ -246,8 +247,9 @@ export async function runMove(
   steps: readonly Step[],
   wayBack: readonly string[],
 ): Promise<void> {
+  const owner = ownerFor(inspection.dataDirectory);
   try {
-    await runSteps(steps);
+    await runStepsAs(owner, steps);
   } catch (error) {
     const config = await inspection.api.json('/config').catch(() => null);
     const isUntouched = config !== null && !isOn(config, 'pause');
@@ -263,7 +265,7 @@ export async function runMove(
       ['Tell that supervisor not to start Patroni, and run the same command again.'],
     );
   await removeDropIns(inspection);
-  removeRecord(inspection);
+  withRightsOf(owner, () => removeRecord(inspection));
 }
 
 /** The lines that are indented are commands. */

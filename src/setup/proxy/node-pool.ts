@@ -3,6 +3,7 @@
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { answeringNodes, answerOf, type ClusterPoll, masterOf } from '../../cluster/polls/cluster-poll.js';
 import { readUntil } from '../../poll-until.js';
+import { asRootAsync } from '../../process/change-user.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { haproxyService, installedProxyFolder, poolService } from '../../process/systemd/proxy-units.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
@@ -71,7 +72,7 @@ export async function planNodePool(node: PoolHost): Promise<PoolPlan> {
         await access.changing((changes) => changes.admitPasswords(clientNetworks));
       // The other pools then have made room for this one in max_connections.
       if (master !== null) await untilProxiesKnowNode(access);
-      await install(withLogin, (name) => name in given, access);
+      await asRootAsync(() => install(withLogin, (name) => name in given, access));
     },
   });
   return { stepWith, notes: notesOf(taken) };

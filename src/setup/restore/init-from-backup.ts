@@ -4,6 +4,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { maskConninfo, withKeywords } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';
+import { asRootAsync } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { localConninfo } from '../../process/data-directory.js';
 import { moveEntry } from '../../process/files/durable.js';
@@ -17,7 +18,7 @@ import { messageOf } from '../../text/error-text.js';
 import { strictAfterNewStart } from '../../text/zone-advice.js';
 import { readableHostConfig } from '../backup/config-file.js';
 import { workerRole } from '../host/password.js';
-import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { dryRunEnd, runStepsAs, type Step, showPlan } from '../host/plan.js';
 import { joinCommands } from '../init/join-commands.js';
 import { firstConninfo } from '../init/preparation.js';
 import { report } from '../init/report.js';
@@ -70,7 +71,7 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
       throw refused(`${dataDirectory} is not empty: it holds an unused server; nothing was changed`, [
         'Add --force to replace it.',
       ]);
-    await runSteps(steps);
+    await runStepsAs(ready.request.login.owner, steps);
   }
   const oldNodes = node.restored?.oldNodes ?? [];
   const commands = joinCommands({ conninfo: node.conninfo, passfile }, options, { oldNodes });
@@ -234,7 +235,9 @@ async function configure(
   const { binDirectory } = restored;
   const notes = isRunning(dataDirectory) ? [] : await configureNode(ready, restored, options);
   const files = { dataDirectory, binDirectory, configFile: ready.configFile };
-  const services = options.service ? await planServices(files, ready.request.login.owner, options) : null;
+  const services = options.service
+    ? await asRootAsync(() => planServices(files, ready.request.login.owner, options))
+    : null;
   node.server = { ...ready.server, binDirectory, services };
   node.conninfo = conninfoOf(ready, restored);
   node.notes = [...restored.notes, ...notes];

@@ -1,8 +1,10 @@
 /** `pgkeeper init --from-backup`: checks all that can be checked without the backup, before the first change. */
+
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
+import { withRightsOf } from '../../process/change-user.js';
 import { lastValue, readConfigurationFile } from '../../process/configuration-file.js';
 import { canReplace } from '../../process/copy/replacement.js';
 import { resolveDataPath } from '../../process/data-directory.js';
@@ -103,7 +105,7 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
   const managerNotes = await refuseOtherManagers(dataDirectory, options);
   const owner = ownerFor(dataDirectory);
   refuseUnusableFolder(owner, dataDirectory, 'Give another directory with -D.');
-  finishNewServer(dataDirectory);
+  withRightsOf(owner, () => finishNewServer(dataDirectory));
   const found = cloneTarget(options.dataDirectory);
   const target = {
     ...found,

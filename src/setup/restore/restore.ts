@@ -25,7 +25,7 @@ import { messageOf } from '../../text/error-text.js';
 import { refuseMissingDblink } from '../host/contrib.js';
 import { makeDataDirectory, moveIntoPlace } from '../host/new-server.js';
 import type { SettingValues } from '../host/options.js';
-import { makePrivate } from '../host/owner.js';
+import { makeFolderFor, makePrivate } from '../host/owner.js';
 import { storePassword, workerRole } from '../host/password.js';
 import type { Login } from '../host/superuser.js';
 import { type CloneTarget, programsFor } from '../standby/target.js';
@@ -170,7 +170,7 @@ async function fill(
   folder: string,
   { stopBefore, label }: Attempt,
 ): Promise<Restored> {
-  makeDataDirectory(request.login.owner, folder);
+  makeFolderFor(request.login.owner, folder);
   const warnings = new Warnings(control.onProgress);
   const source = new RestoreSource(
     { ...request.wanted, ...(label === undefined ? {} : { label }) },

@@ -12,8 +12,8 @@ import { freeSpaceProblem } from '../../process/copy/needed-space.js';
 import { canReplace, holdsNoServer } from '../../process/copy/replacement.js';
 import { copyFolderOf, finishSwap, readUnfinished } from '../../process/copy/unfinished-data.js';
 import { dataDirectoryNamedIn, findDataDirectory } from '../../process/data-directory.js';
-import { whyUnsafeForRoot } from '../../process/files/foreign-links.js';
-import { resolveRoute } from '../../process/files/route.js';
+import { resolveRoute, whyUnsafeForRoot } from '../../process/files/route.js';
+import { withRightsAt } from '../../process/files/user-rights.js';
 import { allSystemInstallations, readInstallation } from '../../process/find-postgres.js';
 import { localPlatform } from '../../process/platform.js';
 import { hasServerProcess } from '../../process/processes.js';
@@ -38,7 +38,7 @@ const debianFolder = '/etc/postgresql';
 export function cloneTarget(given: string): CloneTarget {
   const { dataDirectory, configFile } = placesOf(resolve(given));
   refuseForeignPath(resolve(given), dataDirectory);
-  if (finishSwap(dataDirectory))
+  if (withRightsAt(dirname(dataDirectory), () => finishSwap(dataDirectory)))
     printStderr(`${dataDirectory}: an earlier copy was complete and has been moved into place`);
   const isEmpty = holdsNoServer(dataDirectory);
   const inside = existsSync(join(dataDirectory, 'PG_VERSION')) ? findDataDirectory(dataDirectory) : null;

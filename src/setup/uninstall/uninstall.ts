@@ -10,6 +10,7 @@ import { tryLogicalPoll } from '../../cluster/polls/logical-poll.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { noArchiveFile } from '../../core/formats/restore-command.js';
 import { disarmGate } from '../../postgres/voting/gate-link.js';
+import { asRoot, asRootAsync } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { closeCommand, describeCopy, findOperatorsCopy } from '../../process/copy/restore-copy.js';
 import type { DataDirectory } from '../../process/data-directory.js';
@@ -29,7 +30,7 @@ import { printJson, printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
 import { editFile, withoutBlock } from '../host/marked-block.js';
 import { isRoot, ownerFor } from '../host/owner.js';
-import { dryRunEnd, runSteps, type Step, showPlan } from '../host/plan.js';
+import { dryRunEnd, runStepsAs, type Step, showPlan } from '../host/plan.js';
 import { removeFromAutoConf } from '../host/server-settings.js';
 import { type Login, withSuperuser } from '../host/superuser.js';
 import { removeGuardFromFiles } from '../node/archive-guard.js';
@@ -115,7 +116,7 @@ export async function runUninstall(options: UninstallOptions): Promise<ExitCode>
     showPlan(`Plan for the server in ${directory.path}:`, asks || options.dryRun ? steps : [], notes);
     if (options.dryRun !== true) {
       if (asks) await confirm(membership.name);
-      await runSteps(steps);
+      await runStepsAs(owner, steps);
     }
     if (options.json === true)
       printJson({
@@ -182,8 +183,8 @@ function localSteps(
   const { path } = directory;
   const hbaFile = hbaFileOf(directory);
   const stopWorker = async (): Promise<void> => {
-    if (services.files.length > 0) await removeServices(services);
-    const pid = workerPid(path);
+    if (services.files.length > 0) await asRootAsync(() => removeServices(services));
+    const pid = asRoot(() => workerPid(path));
     if (pid !== null) process.kill(pid, 'SIGTERM');
     await waitOrFail('the worker has stopped', timeoutMs, async () => !(await workerRuns(path)));
     await waitOrFail('its guard has ended', timeoutMs, async () => (await guardAnswers(path)) !== true);

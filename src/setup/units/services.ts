@@ -5,6 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { findDataDirectory } from '../../process/data-directory.js';
 import { flush, makeFolder, removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
 import { realOf } from '../../process/files/lookup.js';
+import { foreignLinkOn, resolveRoute } from '../../process/files/route.js';
 import { readAnyInstallation } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
@@ -39,23 +40,21 @@ import { fenceFiles, fittingUnit, unitsToDisable } from './single-unit.js';
 import { debianDropIn, plainDropIn, serverUnit, type UnitFacts, workerUnit } from './unit-files.js';
 
 const systemctlTimeoutMs = 600_000;
+const systemctlOptions = { timeoutMs: systemctlTimeoutMs, readsAll: true, keepsRoot: true };
 
 export async function systemctl(...args: readonly string[]): Promise<void> {
-  const result = await runProgram('systemctl', args, { timeoutMs: systemctlTimeoutMs, readsAll: true });
+  const result = await runProgram('systemctl', args, systemctlOptions);
   if (!result.ok) throw new Error(describeFailure(`systemctl ${args.join(' ')}`, result, systemctlTimeoutMs));
 }
 
 export async function unitProperty(unit: string, name: string): Promise<string> {
   const args = ['show', '--value', `--property=${name}`, '--', unit];
-  return (await runProgram('systemctl', args, { timeoutMs: systemctlTimeoutMs, readsAll: true })).output;
+  return (await runProgram('systemctl', args, systemctlOptions)).output;
 }
 
 /** NaN if systemctl does not print it. */
 export async function systemdVersion(): Promise<number> {
-  const { output } = await runProgram('systemctl', ['--version'], {
-    timeoutMs: systemctlTimeoutMs,
-    readsAll: true,
-  });
+  const { output } = await runProgram('systemctl', ['--version'], systemctlOptions);
   return Number(/^systemd (\d+)/.exec(output)?.[1]);
 }
 
@@ -207,6 +206,7 @@ export function ownershipOf(
     : [];
   const data = realOf(dataDirectory);
   const elsewhere = [dirname(configFile), join(dataDirectory, 'pg_wal'), ...links]
+    .filter((path) => foreignLinkOn(resolveRoute(path)) === null)
     .map(realOf)
     .filter((path) => !`${path}/`.startsWith(`${data}/`) && !`${path}/`.startsWith(`${dataDirectory}/`));
   const files = ownershipFiles({ ...facts, writtenFolders: [dirname(data), ...elsewhere] });

@@ -162,7 +162,7 @@ async function linkRelations(
 async function writeFiles(clusters: Clusters, { manifest, contents }: MastersFiles): Promise<void> {
   const chunks = contents[Symbol.asyncIterator]();
   const mode = modeOf(clusters) & 0o640;
-  const owner = process.getuid?.() === 0 ? statSync(clusters.old) : null;
+  const owner = process.geteuid?.() === 0 ? statSync(clusters.old) : null;
   let rest: Buffer = Buffer.alloc(0);
   for (const [name, bytes] of manifest.files) {
     const file = openSync(`${clusters.fresh}/${name}`, 'wx', mode);

@@ -111,9 +111,9 @@ export function whyUnprepared(
     : `The worker runs outside ${worker}. Stop it, and run as root: systemctl start ${worker}`;
 }
 
-/** The worker's command line. */
+/** The worker's command line. A worker that root has started hides its sockets, and is this check's parent. */
 function workerWords(dataDirectory: string): readonly string[] {
-  return readFileOrEmpty(`/proc/${workerPid(dataDirectory)}/cmdline`).split('\0');
+  return readFileOrEmpty(`/proc/${workerPid(dataDirectory) ?? process.ppid}/cmdline`).split('\0');
 }
 
 /** A setting that the worker got as a flag or from its environment. */
@@ -126,7 +126,8 @@ function givenToWorker(dataDirectory: string, name: string): string | undefined 
   const environment = readFileOrEmpty(`/proc/${workerPid(dataDirectory)}/environ`).split('\0');
   return words.includes(flag)
     ? words[words.indexOf(flag) + 1]
-    : environment.find((one) => one.startsWith(variable))?.slice(variable.length);
+    : (environment.find((one) => one.startsWith(variable))?.slice(variable.length) ??
+        process.env[variable.slice(0, -1)]);
 }
 
 /** Whether a shell command runs a program, a unit or a Debian cluster of that version. */

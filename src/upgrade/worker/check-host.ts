@@ -9,6 +9,7 @@ import type pg from 'pg';
 import { withoutGuard } from '../../core/formats/restore-command.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
+import { becomeOwnerOf } from '../../process/become-owner.js';
 import { isLink, isMountPoint, listTablespaces } from '../../process/copy/outside-paths.js';
 import { closeCommand, describeCopy, findOperatorsCopy } from '../../process/copy/restore-copy.js';
 import { findSideFolder } from '../../process/copy/side-folder.js';
@@ -57,6 +58,7 @@ const neededPrograms = ['pg_upgrade', 'pg_dump', 'pg_restore', 'psql', 'vacuumdb
 export async function runHostCheck(): Promise<ExitCode> {
   const input = JSON.parse(process.env[checkInputVariable] ?? '') as CheckInput;
   const { id, node, dataDirectory, cloneCommand } = input;
+  becomeOwnerOf(dataDirectory);
   const readers = Object.entries({
     'pg_keeper.clone_command': cloneCommand,
     restore_command: withoutGuard(settingsOfServer(dataDirectory).get('restore_command') ?? ''),

@@ -181,6 +181,7 @@ export class UpgradeService {
       };
       const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'upgrade-check'], {
         timeoutMs: null,
+        keepsRoot: true,
         environment: { [checkInputVariable]: JSON.stringify(input) },
         signal: withdrawn.signal,
       });

@@ -3,9 +3,11 @@
  * "server" is a process named postgres that runs in the data directory, which is how the guard recognizes
  * one.
  */
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import {
+  chownSync,
   copyFileSync,
   existsSync,
   mkdirSync,
@@ -21,6 +23,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { ownerOfServers } from '../../../src/process/default-owner.js';
 import { encodeOrder, guardMeeting } from '../../../src/process/guard/guard-protocol.js';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { until } from '../../../src/testbed/until.js';
@@ -32,12 +35,15 @@ describe('the guard process', {
 }, () => {
   let folder: string;
   let data: string;
+  /** A guard that root starts becomes this user. */
+  const owner = ownerOfServers();
   const children: ChildProcess[] = [];
 
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'pgkeeper-guard-'));
     data = join(folder, 'data');
     mkdirSync(data);
+    if (owner !== null) for (const path of [folder, data]) chownSync(path, owner.uid, owner.gid);
   });
 
   afterEach(() => {
@@ -48,7 +54,11 @@ describe('the guard process', {
   function startServer(name = 'postgres'): ChildProcess {
     const binary = join(folder, name);
     copyFileSync('/bin/sleep', binary);
-    const server = spawn(binary, ['1000'], { cwd: data, stdio: 'ignore' });
+    const server = spawn(binary, ['1000'], {
+      cwd: data,
+      stdio: 'ignore',
+      ...(owner && { uid: owner.uid, gid: owner.gid }),
+    });
     children.push(server);
     return server;
   }
@@ -163,6 +173,7 @@ describe('the guard process', {
     if (!run('mkfs.xfs', '-q', image) || !run('mount', '-o', 'loop', image, data))
       return t.skip('needs root, mkfs.xfs (xfsprogs) and a kernel with XFS');
     try {
+      if (owner !== null) chownSync(data, owner.uid, owner.gid);
       const server = startServer();
       const guard = startGuard();
       order(guard, 2000);

@@ -1,4 +1,5 @@
 /** The commands of the README as root, without a role, on a host that `init` has set up. */
+
 import assert from 'node:assert/strict';
 import {
   chmodSync,
@@ -8,6 +9,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -16,9 +18,13 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { changeConfiguration, createFile } from '../../../src/process/configuration-change.js';
+import { passwordFromFile } from '../../../src/postgres/client/passfile.js';
+import { useSecretFileOpener } from '../../../src/postgres/client/secret-files.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
+import { withRightsForName } from '../../../src/process/files/user-rights.js';
 import { runHook } from '../../../src/process/hook.js';
+import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
+import { workerPid } from '../../../src/process/single-worker.js';
 import { loadSettings } from '../../../src/settings/load.js';
 import type { SettingEntry } from '../../../src/settings/sources.js';
 import { succeedsAs } from '../../../src/setup/host/owner.js';
@@ -246,8 +252,6 @@ describe('commands as root', { concurrency: false, skip }, () => {
       ofOwner(`stopped/${name}`, { linkTo: file });
     assert.doesNotMatch(await ends(['rejoin', '-D', data, '--json', '-h', data], 2), /hunter2/);
     assert.match(await ends(['fence-after-boot', '-D', data], 1), /EACCES/);
-    assert.throws(() => changeConfiguration(join(data, 'postgresql.auto.conf'), {}), { code: 'EACCES' });
-    createFile(join(data, 'standby.signal'));
     assertUntouched(file);
   });
 
@@ -256,9 +260,10 @@ describe('commands as root', { concurrency: false, skip }, () => {
     const from = ['--from', `host=127.0.0.1 port=${port}`];
     ofOwner('half', null);
     ofOwner('half/pgkeeper-initdb-done', { linkTo: dirname(file) });
-    for (const data of [join(folder, 'half'), ofOwner('away', { linkTo: dirname(file) })])
-      for (const args of [init(data), ['clone', '-D', data, '--name', 'n2', ...from]])
-        assert.match(await ends(args, 4), /is a link to a place of another user/);
+    assert.match(await ends(init(join(folder, 'half')), 1), /permission denied/);
+    const away = ofOwner('away', { linkTo: dirname(file) });
+    for (const args of [init(away), ['clone', '-D', away, '--name', 'n2', ...from]])
+      assert.match(await ends(args, 4), /is a link to a place of another user/);
     const named = ofOwner('named', null);
     ofOwner('named/postgresql.conf', `data_directory = '${dirname(file)}/new'\n`);
     const args = ['join', '-D', named, '--name', 'n2', '--no-service', ...from];
@@ -298,6 +303,116 @@ describe('commands as root', { concurrency: false, skip }, () => {
       await host.query('alter system reset ssl_crl_dir');
       await host.query(`drop function pg_ls_dir(text, boolean, boolean);
         alter function real_ls_dir(text, boolean, boolean) rename to pg_ls_dir`);
+    }
+  });
+
+  const copyInto = async (command: 'join' | 'clone', name: string): Promise<readonly string[]> => [
+    ...[command, '-D', join(folder, name), '--name', name, '--bin-directory', installation.binDirectory],
+    ...['--from', `host=127.0.0.1 port=${port} user=pgkeeper passfile=${folder}/pgpass`],
+    ...(command === 'join' ? ['--no-service', '--port', String(await freePort('127.0.0.1'))] : []),
+  ];
+
+  for (const command of ['join', 'clone'] as const)
+    test(`${command} hides root's variables from clone_command, and empties no folder of root's after it`, async () => {
+      const [file, seen] = [ofRoot(`of-${command}`), ofOwner(`seen-by-${command}`, '')];
+      chmodSync(dirname(file), 0o755);
+      const space = ofOwner(`space-${command}`, null);
+      await host.query(`create tablespace away location '${space}'`);
+      // Both nodes are on one host. The master's tablespace moves aside, so that its path is empty for the copy.
+      const [oid = ''] = readdirSync(join(host.data, 'pg_tblspc'));
+      renameSync(space, `${space}.real`);
+      rmSync(join(host.data, 'pg_tblspc', oid));
+      ofOwner(`n1/pg_tblspc/${oid}`, { linkTo: space });
+      const script = `env > ${seen}; ln -s ${dirname(file)} ${space}; exit 1`;
+      const variables = {
+        AWS_SECRET_ACCESS_KEY: 'marker-1',
+        PGADMIN_DEFAULT_PASSWORD: 'marker-2',
+        PGBACKREST_REPO1_S3_KEY: 'needed',
+      };
+      try {
+        await ends([...(await copyInto(command, `by-${command}`)), '--clone-command', script], 1, variables);
+        assert.match(readFileSync(seen, 'utf8'), /^PGBACKREST_REPO1_S3_KEY=needed$/m);
+        assert.match(readFileSync(seen, 'utf8'), /^PGKEEPER_SOURCE=/m);
+        assert.doesNotMatch(readFileSync(seen, 'utf8'), /marker-/);
+        assertUntouched(file);
+      } finally {
+        rmSync(space, { force: true });
+        renameSync(`${space}.real`, space);
+        await host.query('drop tablespace away');
+      }
+    });
+
+  test("a worker that root has started keeps none of root's ids", () => {
+    const status = readFileSync(`/proc/${workerPid(host.data)}/status`, 'utf8');
+    assert.match(status, new RegExp(`^Uid:(\\t${owner?.uid}){4}\\nGid:(\\t${owner?.gid}){4}$`, 'm'));
+  });
+
+  test("a worker with a hook of root's runs that as root, and all else as the owner", async () => {
+    const [other, log] = [new SetupHost(folder, 'hooked'), ofOwner('hooks.log', '')];
+    const report = (who: string): string => `echo ${who} $(id -ru) $(id -u) $HOME $SECRET >> ${log}`;
+    try {
+      const place = [
+        '--port',
+        String(await freePort('127.0.0.1')),
+        '--passfile',
+        join(folder, 'hooked.pgpass'),
+      ];
+      const setting = ['--set', `pg_keeper.event_command=${report('setting')}`];
+      const made = await other.setUp('init', '--host', '127.0.0.1', ...place, ...setting);
+      assert.equal(made.code, 0, made.err);
+      other.startWorker(program, { PGKEEPER_ROLE_COMMAND: report('own'), HOME: '/marker', SECRET: 'marker' });
+      await until('the hook has run', () => readFileOrEmpty(log) !== '');
+      const { code, err } = await other.run(['test-page'], { PGPORT: place[1] ?? '' });
+      assert.equal(code, 0, err);
+      assert.deepEqual([...new Set(readFileSync(log, 'utf8').trim().split('\n'))].sort(), [
+        'own 0 0 /marker marker',
+        `setting ${owner?.uid} ${owner?.uid}`,
+      ]);
+      const status = readFileSync(`/proc/${workerPid(other.data)}/status`, 'utf8');
+      assert.match(status, new RegExp(`^Uid:\\t0\\t${owner?.uid}\\t`, 'm'));
+    } finally {
+      await other.remove();
+    }
+  });
+
+  test("a registered conninfo makes root use no password file of root's", async () => {
+    const file = join(dirname(ofRoot('logins')), 'pgpass');
+    writeFileSync(file, readFileSync(join(folder, 'pgpass')), { mode: 0o600 });
+    const target = { host: '', calledHost: '', port: 0, database: '', user: 'pgkeeper' };
+    assert.notEqual(passwordFromFile(file, target), undefined);
+    useSecretFileOpener(withRightsForName);
+    assert.equal(passwordFromFile(file, target), undefined);
+    assert.notEqual(passwordFromFile(join(folder, 'pgpass'), target), undefined);
+    // Root's own command line may name it.
+    const login = `host=127.0.0.1 port=${port} user=pgkeeper dbname=postgres passfile=${file}`;
+    assert.match(await ends(['role', '-d', login], 0), /^master/);
+  });
+
+  test("the server's files make root create no private folder in a folder of root's", async () => {
+    const file = ofRoot('settings.d');
+    chmodSync(dirname(file), 0o755);
+    const chosen = (text: string): string =>
+      text.replace(join(folder, 'pgpass'), join(dirname(file), '.pgkeeper/a'));
+    await withLine('postgresql.conf', chosen, async () =>
+      assert.match(await ends(init(host.data), 4), /may not create a file/),
+    );
+    assertUntouched(file);
+  });
+
+  test("a configuration in a directory of root's is edited if root names it with -D", async () => {
+    const [etc, other] = [mkdtempSync(join(tmpdir(), 'pgkeeper-etc-')), new SetupHost(folder, 'apart')];
+    try {
+      chmodSync(etc, 0o755);
+      const own = `data_directory = '${other.data}'\nunix_socket_directories = '${folder}'\n`;
+      for (const [name, text] of Object.entries({ postgresql: own, pg_hba: '', pg_ident: '' }))
+        writeFileSync(join(etc, `${name}.conf`), text, { mode: 0o644 });
+      await ends([...(await copyInto('join', 'apart')), '-D', etc, '--replica'], 0);
+      assert.match(readFileSync(join(etc, 'postgresql.conf'), 'utf8'), /node_name = 'apart'/);
+      assert.equal(statSync(join(etc, 'postgresql.conf')).uid, 0);
+      await ends(['del-replica', 'apart'], 0);
+    } finally {
+      await other.remove();
+      rmSync(etc, { recursive: true });
     }
   });
 

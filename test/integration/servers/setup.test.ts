@@ -99,6 +99,9 @@ describe('init and join', { concurrency: false }, () => {
 
   test('init continues after an interrupted initdb, and after a stop', async () => {
     mkdirSync(join(solo.data, 'pgkeeper-initdb', 'base'), { recursive: true });
+    const { uid, gid } = statSync(folder);
+    for (const part of ['', 'pgkeeper-initdb', 'pgkeeper-initdb/base'])
+      chownSync(join(solo.data, part), uid, gid);
     await ends(init(solo, '--port', port(solo), '--async', '--cluster', "it's"), 0);
     assert.match(solo.text('postgresql.conf'), /keepalive_time = '1s'\npg_keeper\.keepalive_count = '5'/);
     await postgres('pg_ctl', 'stop', '-D', solo.data);

@@ -1,12 +1,14 @@
 /** A guard or a worker on another Node.js listens at an address that this one cannot connect to. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { chownSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { ownerOfServers } from '../../../src/process/default-owner.js';
 import { GuardLink } from '../../../src/process/guard/guard-link.js';
 import { guardAnswers } from '../../../src/process/guard/guard-probe.js';
 import { guardMeeting } from '../../../src/process/guard/guard-protocol.js';
@@ -18,6 +20,9 @@ import { program } from '../../support/command-line.js';
 
 const skip = process.platform !== 'linux';
 const folder = mkdtempSync(join(tmpdir(), 'pgkeeper-other-runtime-'));
+// A guard that root starts becomes this user.
+const owner = ownerOfServers();
+if (owner !== null) chownSync(folder, owner.uid, owner.gid);
 const heard = join(folder, 'heard');
 after(() => rmSync(folder, { recursive: true, force: true }));
 

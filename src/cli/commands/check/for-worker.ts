@@ -12,7 +12,8 @@ import { pollMoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-fac
 import { isUnexpected, readFailureOf } from '../../../cluster/polls/read-failure.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { CheckResult, FailedCheck } from '../../../postgres/reports/worker-report.js';
-import { type LoadedSettings, loadSettings } from '../../../settings/load.js';
+import { actAsOwnerOf, becomeOwnerOf } from '../../../process/become-owner.js';
+import { givenDataPath, type LoadedSettings, loadSettings } from '../../../settings/load.js';
 import { inheritedRequest } from '../../../settings/worker-sources.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print } from '../../../terminal/output.js';
@@ -27,7 +28,10 @@ const ofMaster = checks.flatMap((check) => (check.worker === 'master' ? [check.r
 export async function runCheckForWorker(withCluster: boolean): Promise<ExitCode> {
   const request = inheritedRequest();
   if (request === null) throw wrongUsage('only a worker runs this command', ['Run pgkeeper check.']);
+  const given = givenDataPath(request);
+  if (given !== undefined) actAsOwnerOf(given);
   const settings = await loadSettings(request);
+  becomeOwnerOf(settings.dataDirectory ?? '/');
   // Null lets the last result stand. The trial logins report a server that refuses the workers.
   const result = await faultsOf(settings, withCluster).catch((error: unknown) =>
     isUnexpected(readFailureOf(error)) ? Promise.reject(error) : { faults: null },

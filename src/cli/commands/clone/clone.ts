@@ -5,6 +5,7 @@
 
 import { join } from 'node:path';
 import { parseTarget } from '../../../postgres/client/connect.js';
+import { actAsOwnerOf } from '../../../process/become-owner.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
 import { removeEntry } from '../../../process/files/durable.js';
 import { knownNodes } from '../../../process/known-nodes.js';
@@ -25,6 +26,7 @@ const noSlotHint = 'With --no-slot, the copy needs none, and depends on wal_keep
 export async function runClone(options: CloneOptions): Promise<ExitCode> {
   const ready = await prepareClone(options);
   const { target, source, name, plan, binDirectory, command } = ready;
+  actAsOwnerOf(target.dataDirectory);
   const keepsWal = options.register === true && options.slot === undefined;
   const kept = keepsWal
     ? await KeptWal.on(upstreamOf(source, null), target.dataDirectory, [noSlotHint])

@@ -20,11 +20,11 @@ import { lostWalEvent } from '../../../core/own-server/rejoin.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { recordEvents } from '../../../postgres/voting/registry-writes.js';
+import { actAsOwnerOf } from '../../../process/become-owner.js';
 import { readIdentity } from '../../../process/control-file.js';
 import { type DamagedData, NoSpaceBeside } from '../../../process/copy/replacement.js';
 import { readUnfinished } from '../../../process/copy/unfinished-data.js';
 import { conninfoOfServer, findDataDirectory } from '../../../process/data-directory.js';
-import { whyUnsafeForRoot } from '../../../process/files/foreign-links.js';
 import { standDownGuard } from '../../../process/guard/guard-stand-down.js';
 import { findMaster, knownNodes } from '../../../process/known-nodes.js';
 import { localPlatform } from '../../../process/platform.js';
@@ -33,7 +33,7 @@ import { unknownFormatIn } from '../../../process/readable-formats.js';
 import { copyReasons, rejoinServer } from '../../../process/rejoin-server.js';
 import { createServerControl, type ServerControl } from '../../../process/server-control.js';
 import { claimDataDirectory } from '../../../process/single-worker.js';
-import { type LoadRequest, loadSettings } from '../../../settings/load.js';
+import { givenDataPath, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import type { Settings } from '../../../settings/settings.js';
 import { readReplayProgress } from '../../../setup/standby/streaming.js';
 import {
@@ -70,11 +70,12 @@ export interface RejoinOptions {
 
 export async function runRejoin(request: LoadRequest, options: RejoinOptions): Promise<ExitCode> {
   if (options.removeOld === true && options.copy !== true) throw wrongUsage('--remove-old needs --copy');
+  const given = givenDataPath(request);
+  if (given !== undefined) actAsOwnerOf(given);
   const loaded = await loadSettings({ ...request, finishesCopies: true, byDataDirectory: true });
   const settings = usableSettings(loaded);
   const dataDirectory = settings.dataDirectory ?? '';
-  const unsafe = whyUnsafeForRoot(dataDirectory);
-  if (unsafe !== null) throw refused(unsafe);
+  actAsOwnerOf(dataDirectory);
   const already = options.copy === true ? null : await streamingFrom(settings, dataDirectory, options);
   if (already !== null) return nothingToDo(settings.nodeName, already, options);
   const unknown = readUnfinished(dataDirectory) === null ? unknownFormatIn(dataDirectory) : null;

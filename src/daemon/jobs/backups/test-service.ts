@@ -1,10 +1,12 @@
 /** Runs `pgkeeper restore test` when it is this standby's turn, ends it before any change of role, and cleans up after a kill. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { pauseOf } from '../../../core/model/plan.js';
 import type { Logger } from '../../../logging.js';
 import { findRestoreCopy } from '../../../process/copy/restore-copy.js';
 import { type ScheduledTest, scheduledTestVariable } from '../../../process/copy/restore-lock.js';
 import type { Disk } from '../../../process/disk/disk.js';
+import { ownIdentity } from '../../../process/run-command.js';
 import type { Settings } from '../../../settings/settings.js';
 import { runtimePath } from '../../../terminal/runtime-path.js';
 import { oneLine } from '../../../text/one-line.js';
@@ -103,6 +105,7 @@ export class TestService {
     const order: ScheduledTest = { nodeName, login, newestAt, onlyCleans };
     const args = [process.argv[1] ?? '', 'restore', 'test', '-D', dataDirectory, '--timeout', archiveTimeout];
     const child = spawn(runtimePath(), args, {
+      ...ownIdentity(),
       cwd: '/',
       detached: true,
       env: { ...process.env, [scheduledTestVariable]: JSON.stringify(order) },

@@ -87,6 +87,7 @@ export class CheckWatch {
       timeoutMs,
       signal,
       readsAll: true,
+      keepsRoot: true,
       cwd: process.cwd(),
       environment: sourcesEnvironment(sources),
       onSpawn: ({ pid }) => lowerPriority(pid),

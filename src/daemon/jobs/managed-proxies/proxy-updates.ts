@@ -192,6 +192,7 @@ export class ProxyUpdates {
     const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'update-proxies'], {
       timeoutMs,
       readsAll: true,
+      keepsRoot: true,
       cwd: process.cwd(),
       environment: { [requestVariable]: JSON.stringify(request) },
     });
