@@ -30,6 +30,8 @@ x-node: &node
     PGKEEPER_POOLS: pool:6432
     PGKEEPER_POOL_PASSWORD_FILE: /var/lib/pgkeeper-pool/password
     PGKEEPER_SET: ${PGKEEPER_SET:-}
+    PGKEEPER_ACCESS: ${PGKEEPER_ACCESS:-}
+    PGKEEPER_TLS_NAMES: db${TLS_NAMES:+,$TLS_NAMES}
     # These four count only while all three volumes are empty.
     PGKEEPER_NO_CREATE: ${PGKEEPER_NO_CREATE:-}
     PGKEEPER_FROM_BACKUP: ${PGKEEPER_FROM_BACKUP:-}
@@ -122,7 +124,7 @@ services:
       ADDRESSES: |-
         Writes:     ${LISTEN_ADDRESS:-127.0.0.1}:${WRITE_PORT:-5432}
         Reads:      ${LISTEN_ADDRESS:-127.0.0.1}:${READ_PORT:-5433}
-        User:       ${POSTGRES_USER:-postgres}
+        User:       ${POSTGRES_USER:-postgres (only in a node: docker compose exec n1 psql)}
         Password:   docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 cat /run/passwords/postgres
         Dashboard:  docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 pgkeeper uri --dashboard 127.0.0.1:${DASHBOARD_PORT:-8008}
     healthcheck:
@@ -151,6 +153,7 @@ services:
     environment:
       POOL_SET: ${POOL_SET:-}
       POOL_SESSIONS: ${POOL_SESSIONS:-}
+      POOL_TLS_NAMES: pool${TLS_NAMES:+,$TLS_NAMES}
       ADDRESSES: 'Pool:       ${LISTEN_ADDRESS:-127.0.0.1}:${POOL_PORT:-6432}, for any role but a superuser'
     volumes: ['pool:/var/lib/pgkeeper-pool', *base-volume, *older-base-volume]
     command:

@@ -57,6 +57,7 @@ static const SecretTable tables[] = {
 	{"pgkeeper", "settings"},
 	{"pgkeeper", "settings_trial"},
 	{"pgkeeper_pool", "secret"},
+	{"pgkeeper_tls", "authority"},
 	{"pgkeeper_witness", "kept"},
 };
 

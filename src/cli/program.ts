@@ -415,6 +415,12 @@ function addUri(program: Command, finish: Finish): void {
     )
     .addOption(
       new Option(
+        '--ca',
+        'print the certificate with which clients verify the pools, instead of a URI',
+      ).conflicts(['pools', 'haproxy', 'reads', 'replicas', 'driver', 'jdbc', 'withPassword', 'dashboard']),
+    )
+    .addOption(
+      new Option(
         '--haproxy [port]',
         "list HAProxy's write port on the pools' hosts, for sessions that cannot use a pool",
       )

@@ -64,7 +64,10 @@ export function addProxyConfig(program: Command, finish: Finish): void {
     .option('--pooler', 'add a PgBouncer, whose clients get no error in a switchover')
     .option('--no-pooler', 'stop writing the files of PgBouncer')
     .option('--pool-port <port>', 'the port of PgBouncer', '6432')
-    .option('--tls-cert <file>', "the pool's certificate, if the servers have TLS (default: self-signed)")
+    .option(
+      '--tls-cert <file>',
+      "the pool's certificate, if the servers have TLS (default: from the cluster's CA)",
+    )
     .option('--tls-key <file>', 'the key of that certificate')
     .option('--apply', 'make the changes that the cluster needs, and register the pool once it runs')
     .addOption(

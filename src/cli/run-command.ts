@@ -31,7 +31,16 @@ export function addRun(program: Command, finish: Finish): void {
     )
     .option('--target-time <time>', 'recover that backup up to this time, which needs a time zone')
     .option('--accept-data-loss', 'keep the restored data even if the archive is damaged and WAL is missing')
+    .option(
+      '--access <mode>',
+      'restricted: demand TLS, and limit the roles postgres and pgkeeper; open: do not (default: as before, and restricted for a new cluster)',
+    )
     .option('--network <cidr>', 'network of nodes and clients; may be repeated (default: all)', collectOption)
+    .option(
+      '--proxies <list>',
+      'refuse the role pgkeeper from these hosts, instead of from all but the peers',
+    )
+    .option('--tls-names <list>', "more host names for the node's generated certificate")
     .option('--set <NAME=VALUE>', 'setting of this node; may be repeated', collectOption)
     .option('--settings-file <file>', 'settings in the syntax of postgresql.conf; reloaded on a change')
     .option('--hba-file <file>', 'pg_hba.conf lines that come before the default ones; reloaded on a change')
@@ -64,8 +73,13 @@ export function addRunPool(program: Command, finish: Finish): void {
     .requiredOption('--target <address>', "HOST:PORT of HAProxy's write port")
     .requiredOption('--password-file <file>', 'file with the password of the role pgkeeper_pool')
     .option('--listen <address>', 'ADDRESS:PORT for clients and workers', '*:6432')
-    .option('--tls-cert <file>', 'certificate for TLS; reloaded on a change')
+    .option('--tls-cert <file>', "certificate for TLS; reloaded on a change (default: from the cluster's CA)")
     .option('--tls-key <file>', 'key of that certificate')
+    .addOption(
+      new Option('--tls-names <list>', "more host names for the certificate from the cluster's CA").env(
+        'POOL_TLS_NAMES',
+      ),
+    )
     .option('--require-tls', 'refuse clients and servers without TLS')
     .option('--server-ca-file <file>', "CA with which to verify the servers' certificates")
     .addOption(

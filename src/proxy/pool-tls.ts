@@ -29,7 +29,7 @@ export function poolTlsAdvice(rule: Rule, pools: readonly PoolSettings[], platfo
     text: `the client rule "${ruleText(rule)}" asks for TLS, but ${passes ? 'clients without TLS pass it through' : 'no client can have TLS through'} ${place}`,
     fix:
       platform === 'run'
-        ? "give run-pool a certificate and --require-tls (in the chart: tls.required). Compose's pool has no TLS: turn it off with POOLS=0"
+        ? 'give the pools the image of this release, and start the nodes with PGKEEPER_ACCESS (in the Helm chart: access). Or give run-pool a certificate and --require-tls'
         : "make sure that all clients of the pools use TLS. Then run on each pool's host: pgkeeper proxy-config --pooler --install",
   };
 }

@@ -12,6 +12,7 @@ import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
 import { valuesWith } from '../setup/init/validate.js';
 import { isRunning } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
+import { namesOwnCertificate } from './own-certificate.js';
 import { lastingConninfo } from './peer-verification.js';
 import type { PeriodicTask } from './tasks.js';
 import { programsForData } from './volume.js';
@@ -33,7 +34,7 @@ export function certificateTask({ options, logger }: Run): PeriodicTask {
     perform: async () => {
       const directory = findDataDirectory(dataDirectory);
       const values = valuesWith(directory, {}, new Map());
-      if (!isOn(values, 'ssl')) return;
+      if (!isOn(values, 'ssl') || namesOwnCertificate(values.get('ssl_cert_file'))) return;
       const present = Object.entries(defaults)
         .map(([setting, usual]) => readFileOrEmpty(resolve(dataDirectory, values.get(setting) ?? usual)))
         .join();

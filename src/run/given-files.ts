@@ -15,6 +15,7 @@ import { refuseBadSettings } from '../setup/host/server-settings.js';
 import { refuseHarmfulValues, startProblems } from '../setup/init/validate.js';
 import { exitCodes, wrongUsage } from '../terminal/exit-codes.js';
 import { refusal } from '../terminal/refusals.js';
+import { accessOf } from './access.js';
 import {
   type GivenSettings,
   lastValidFiles,
@@ -28,6 +29,7 @@ import {
 } from './node-files.js';
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
+import { namesOwnCertificate, provideCertificate, tlsSettingsFor } from './own-certificate.js';
 import { lastingConninfo } from './peer-verification.js';
 import { reasonOf } from './tasks.js';
 
@@ -81,7 +83,7 @@ export function readNodeFiles(options: RunOptions): NodeFiles {
   return { ...readSettings(options), rules: readRules(options), method: officialVariable(methodVariable) };
 }
 
-/** `folder` is a data directory of these programs. A trial changes nothing in it. */
+/** `folder` is a data directory of these programs. A trial adds at most the node's own certificate to it. */
 export interface ValidationContext extends Programs {
   readonly folder: string;
   readonly options: RunOptions;
@@ -99,11 +101,14 @@ export async function validateSettings(
     await refuseBadSettings({ ...settings.given, 'pg_keeper.node_name': 'trial' }, owner, binDirectory);
   const { given } = settings;
   const others = otherSettings(folder);
+  const wanted = settingsOf(options, settings, folder);
+  const own = tlsSettingsFor(accessOf(folder, options), given, new Map(others));
+  if (namesOwnCertificate(own['ssl_key_file'])) provideCertificate(folder, options);
   const trial = {
     owner,
     binDirectory,
     given,
-    next: new Map([...others, ...Object.entries(given)]),
+    next: new Map([...others, ...Object.entries({ ...own, ...given })]),
     conninfo: '',
   };
   // A forwarded address is not one that the server listens on.
@@ -111,7 +116,6 @@ export async function validateSettings(
   const addresses = address === null ? [] : [(await isOwnAddress(address)) ? address : '0.0.0.0'];
   await refuseHarmfulValues(trial, { facts: null, commandLine: new Map(), addresses, starts: true });
   const written = writtenSettings(folder);
-  const wanted = settingsOf(options, settings);
   const changed = Object.keys({ ...written, ...given }).filter((name) => written[name] !== wanted[name]);
   if (changed.length === 0 || !canStartTestServer(folder)) return settings;
   makeSocketFolderOf(owner, given['unix_socket_directories']);
@@ -125,27 +129,29 @@ export async function validateSettings(
   return settings;
 }
 
-const hasTls = (given: SettingValues): boolean => isOn(new Map(Object.entries(given)), 'ssl');
+function hasTls(settings: GivenSettings, options: RunOptions, folder = options.dataDirectory): boolean {
+  return isOn(new Map(Object.entries(settingsOf(options, settings, folder))), 'ssl');
+}
 
 export async function validateRules(
   rules: string,
-  { given }: GivenSettings,
-  { folder, binDirectory }: ValidationContext,
+  settings: GivenSettings,
+  { folder, options, binDirectory }: ValidationContext,
   source = '--hba-file',
 ): Promise<string> {
   if (rules.trim() === '' || !canStartTestServer(folder)) return rules;
   const errors = await testLoad(rules, join(binDirectory, 'postgres'), folder, {
-    hasTls: hasTls(given),
-    oauthValidators: given['oauth_validator_libraries'] ?? '',
+    hasTls: hasTls(settings, options, folder),
+    oauthValidators: settings.given['oauth_validator_libraries'] ?? '',
   });
   if (errors.length > 0) throw wrongUsage(`${source}: ${errors.join('; ')}`);
   return rules;
 }
 
 /** One change may turn TLS on and demand it. If its settings are not applied, its rules would lock every client out. */
-export function refuseEarlyRules(rules: string, { given }: GivenSettings, options: RunOptions): string {
-  if (!/^\s*hostnossl\s.*\sreject\b/m.test(rules) || hasTls(given)) return rules;
-  if (hasTls(readSettings(options).given))
+export function refuseEarlyRules(rules: string, settings: GivenSettings, options: RunOptions): string {
+  if (!/^\s*hostnossl\s.*\sreject\b/m.test(rules) || hasTls(settings, options)) return rules;
+  if (hasTls(readSettings(options), options))
     throw wrongUsage('--hba-file refuses clients without TLS, and ssl = on is not applied yet');
   return rules;
 }

@@ -18,8 +18,10 @@ import { loadsGuardingGate, preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { bytesOfText } from '../process/raw-text.js';
 import { readFileOrEmpty } from '../process/read-file-or-empty.js';
+import { configuredSettings } from '../process/start-configuration.js';
 import { riskWarnings } from '../settings/cluster/risks.js';
 import { isIncludeLine, setFileName } from '../settings/cluster/set-file.js';
+import { clientLimits, withClientLimits } from '../settings/hba/access-rules.js';
 import { formatPoolRule } from '../settings/hba/pool-rules.js';
 import { parseSharedRules } from '../settings/hba/rules.js';
 import { blockTextOf } from '../settings/hba/shared-block.js';
@@ -31,8 +33,10 @@ import { slotLimitFor } from '../setup/host/server-settings.js';
 import { planGate } from '../setup/node/gate-setting.js';
 import { wordOf } from '../text/authentication-lines.js';
 import { parseBoolean } from '../text/setting-values.js';
+import { accessOf, storeAccess } from './access.js';
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
+import { namesOwnCertificate, provideCertificate, tlsSettingsFor } from './own-certificate.js';
 import type { Peer } from './peer-list.js';
 import { poolsIn, withPools } from './pool/pool-setting.js';
 
@@ -124,9 +128,18 @@ function defaultsOf(
 }
 
 /** The settings of this node, without the one that only a recovery from a backup may use. */
-export function settingsOf(options: RunOptions, { given }: GivenSettings): SettingValues {
+export function settingsOf(
+  options: RunOptions,
+  { given }: GivenSettings,
+  folder = options.dataDirectory,
+): SettingValues {
   const { restore_command: _, ...lasting } = given;
-  const settings = { ...defaultsOf(options, given), ...(options.fromBackup === undefined ? given : lasting) };
+  const tls = tlsSettingsFor(accessOf(folder, options), given, new Map(otherSettings(folder)));
+  const settings = {
+    ...defaultsOf(options, given),
+    ...tls,
+    ...(options.fromBackup === undefined ? given : lasting),
+  };
   return withListedPools(settings, options, listedPools(options));
 }
 
@@ -175,7 +188,11 @@ export function writeNodeFiles(
     preloadSetting in files.given
       ? planGate({ dataDirectory: folder, binDirectory }, [], files.given).settings
       : {};
-  writeSettings(folder, withArchiveGuard({ ...settingsOf(options, files), ...gate }, folder, binDirectory));
+  const access = accessOf(folder, options);
+  storeAccess(folder, access);
+  const settings = settingsOf(options, files, folder);
+  if (namesOwnCertificate(settings['ssl_key_file'])) provideCertificate(folder, options);
+  writeSettings(folder, withArchiveGuard({ ...settings, ...gate }, folder, binDirectory));
   replaceFile(
     join(folder, lastValidName),
     JSON.stringify({ inFile: files.inFile, rules: files.rules, method: files.method }),
@@ -183,17 +200,26 @@ export function writeNodeFiles(
   editFile(join(folder, 'postgresql.conf'), withInclude);
   const user = officialVariable('POSTGRES_USER');
   const isMapped = user !== undefined && user !== owner.name;
+  const hasTls = parseBoolean(configuredSettings(folder)('ssl') ?? 'off') === true;
+  const limits = access === 'restricted' ? clientLimits(['postgres', owner.name], hasTls) : [];
   const rules = [
     ...(isMapped ? [`local all "${user.replaceAll('"', '""')}" peer map=${userMap}`] : []),
     ...poolRules(options, files),
     // The trial has loaded `blockTextOf` of each text too.
-    ...[files.rules, methodRule(files.method)]
+    ...[files.rules, limitedMethodRule(files.method, limits)]
       .filter((text) => text.trim() !== '')
       .map((text) => blockTextOf(text).replace(/\n$/, '')),
   ];
-  editFile(join(folder, 'pg_hba.conf'), (before) => withSection(before, rules));
+  editFile(join(folder, 'pg_hba.conf'), (before) => withClientLimits(withSection(before, rules), limits));
   const map = isMapped ? [`${userMap} ${wordOf(owner.name)} "${user.replaceAll('"', '""')}"`] : [];
   editFile(join(folder, 'pg_ident.conf'), (before) => withSection(before, map));
+}
+
+/** The method's rule takes every login, so the limits must come before it. They do not apply to loopback. */
+function limitedMethodRule(method: string | undefined, limits: readonly string[]): string {
+  if (method === undefined || limits.length === 0) return methodRule(method);
+  const loopback = ['127.0.0.1/32', '::1/128'].map((place) => `host all all ${place} ${wordOf(method)}`);
+  return [...loopback, ...limits, methodRule(method)].join('\n');
 }
 
 /** Keeps the given rules from hiding the server's own, which admit the pools' role. Rules that name the role decide. */

@@ -15,7 +15,7 @@ import { lastingPasswordInFile } from '../terminal/given-password.js';
 import { parseDuration } from '../text/duration.js';
 import { messageOf } from '../text/error-text.js';
 import { parseBoolean } from '../text/setting-values.js';
-import { findSelf, labelOf, type Peer, parsePeers } from './peer-list.js';
+import { findSelf, labelOf, type Peer, parseHosts, parsePeers } from './peer-list.js';
 import { poolPort } from './pool/pool-setting.js';
 
 const textFlags = [
@@ -32,6 +32,7 @@ const textFlags = [
   ],
   ...['settingsFile', 'hbaFile', 'initScripts', 'httpListen', 'stopTimeout', 'binDirectory'],
   ...['slotShare', 'peerCaFile', 'pools', 'poolPasswordFile', 'poolStartedFile', 'zone'],
+  ...['access', 'proxies', 'tlsNames'],
 ] as const;
 
 type TextFlags = { readonly [Flag in (typeof textFlags)[number]]?: string };
@@ -45,7 +46,11 @@ export interface RunFlags extends TextFlags {
   readonly network?: readonly string[];
 }
 
-export interface RunOptions extends Omit<TextFlags, 'peers' | 'pools' | 'host' | 'port' | 'stopTimeout'> {
+export type Access = 'restricted' | 'open';
+
+type ParsedFlag = 'peers' | 'pools' | 'host' | 'port' | 'stopTimeout' | 'access' | 'proxies' | 'tlsNames';
+
+export interface RunOptions extends Omit<TextFlags, ParsedFlag> {
   readonly dataDirectory: string;
   readonly name: string;
   readonly peers: readonly Peer[];
@@ -57,7 +62,12 @@ export interface RunOptions extends Omit<TextFlags, 'peers' | 'pools' | 'host' |
   readonly mayCreate: boolean;
   readonly createOnRequest: boolean;
   readonly acceptDataLoss: boolean;
+  /** Those of --network, or all. */
   readonly networks: readonly string[];
+  readonly givenNetworks: readonly string[];
+  readonly access: Access | undefined;
+  readonly proxies: readonly string[];
+  readonly tlsNames: readonly string[];
   readonly settings: SettingValues;
   /** Why `settings` is empty although --set was given. A node that has data can start without it. */
   readonly malformedSet: unknown;
@@ -159,9 +169,16 @@ export async function resolveRunOptions(flags: RunFlags, env: NodeJS.ProcessEnv)
   const networks = listOf(flags.network, 'PGKEEPER_NETWORK')
     .flatMap((text) => text.split(','))
     .map(checkedNetwork);
+  const { access } = texts;
+  if (access !== undefined && access !== 'restricted' && access !== 'open')
+    throw wrongUsage(`--access or PGKEEPER_ACCESS is "${access}": give restricted or open`);
   return {
     ...{ ...texts, dataDirectory, name, peers, self, passwordFile, settings, httpListen, http },
     pools,
+    access,
+    proxies: parseHosts(texts.proxies, '--proxies'),
+    tlsNames: parseHosts(texts.tlsNames, '--tls-names'),
+    givenNetworks: networks,
     createOnRequest,
     acceptDataLoss,
     malformedSet,

@@ -1,5 +1,6 @@
 /** The value of --peers, and this node's entry in it. */
 import { isIP } from 'node:net';
+import { isCertifiable } from '../process/certificates.js';
 import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { checkHost } from '../terminal/host-option.js';
@@ -27,6 +28,14 @@ export function parsePeers(text: string, flag = '--peers', usualPort = 5432): re
   const twice = peers.map(peerText).find((one, i, all) => all.indexOf(one) < i);
   if (twice !== undefined) throw wrongUsage(`${flag} names ${twice} twice`);
   return peers;
+}
+
+/** A list of host names and addresses, without ports. */
+export function parseHosts(text: string | undefined, flag: string): readonly string[] {
+  const hosts = text ? text.split(',').map((item) => item.trim().toLowerCase()) : [];
+  const wrong = hosts.find((host) => !isCertifiable(host));
+  if (wrong !== undefined) throw wrongUsage(`${flag}: "${wrong}" is no host name or address`);
+  return hosts;
 }
 
 /** The first label of the entry's host name, unless that is an address or another entry has it too. */

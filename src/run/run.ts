@@ -19,6 +19,7 @@ import { programsOf } from '../setup/init/preparation.js';
 import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { hintsForRun, refusedOptionVariable } from '../terminal/supervisor.js';
+import { followAddresses } from './access.js';
 import { bootServer, correctMode, prepareNode, stopServer } from './boot.js';
 import { certificateTask } from './certificate.js';
 import { fileTasks } from './changed-files.js';
@@ -27,6 +28,7 @@ import { recordCreation } from './creation-record.js';
 import { filesForStart, type StartFiles } from './given-files.js';
 import { restoreLostLines } from './lost-lines.js';
 import { dropVariables, type RunFlags, type RunOptions, resolveRunOptions } from './options.js';
+import { authorityTask } from './own-certificate.js';
 import { NodePassword } from './password.js';
 import type { Peer } from './peer-list.js';
 import { prepareVerification, verificationTask } from './peer-verification.js';
@@ -80,6 +82,8 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
   const log = new ServerLogCopy(dataDirectory);
   // A server that ran before this process is not stopped for a mistake in its options.
   let ownsServer = !isRunning(dataDirectory);
+  const ended = new AbortController();
+  void followAddresses(run, ended.signal);
   try {
     for (const old of setAsideData(dataDirectory))
       logger.warn(`${old} holds data that a copy has replaced; remove it when you do not need it any more`);
@@ -94,6 +98,7 @@ export async function runNode(flags: RunFlags): Promise<ExitCode> {
         ? new CommandFailure(error.exitCode, error.message, hintsForRun(error.hints), error.failureCode)
         : error;
   } finally {
+    ended.abort();
     const since = run.stop.aborted ? Number(run.stop.reason) : performance.now();
     if (ownsServer) await stopServer(dataDirectory, since + stopTimeoutMs - performance.now() - 2000);
     await log.end();
@@ -198,6 +203,7 @@ async function supervise(run: Run, node: StartedNode): Promise<Peer | null> {
     ...fileTasks(run, node),
     node.password.duty(),
     certificateTask(run),
+    authorityTask(run),
     verificationTask(run, ended.signal),
     sqlObjectsTask(run),
     ...(options.zone === undefined ? [] : [zoneTask(run, options.zone)]),

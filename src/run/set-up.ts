@@ -6,11 +6,12 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { releaseDataDirectory } from '../process/single-worker.js';
+import { isOn } from '../settings/cluster/needs.js';
 import { ownerFor } from '../setup/host/owner.js';
 import { storePassword, workerRole } from '../setup/host/password.js';
 import { runSteps } from '../setup/host/plan.js';
 import { initSteps } from '../setup/init/init.js';
-import { type InitOptions, prepareInit, programsOf } from '../setup/init/preparation.js';
+import { firstConninfo, type InitOptions, prepareInit, programsOf } from '../setup/init/preparation.js';
 import { planRestore, reportRestore } from '../setup/restore/init-from-backup.js';
 import { prepareRestore } from '../setup/restore/preparation.js';
 import { readRestored } from '../setup/restore/restore.js';
@@ -18,6 +19,7 @@ import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
 import { lastingPasswordInFile } from '../terminal/given-password.js';
 import { runtimePath } from '../terminal/runtime-path.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
+import { storeAccess } from './access.js';
 import { watchRepository } from './backup-repository.js';
 import type { Run } from './context.js';
 import { isRecorded, recordPathOf } from './creation-record.js';
@@ -26,6 +28,7 @@ import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, readSettings, refuseBadFiles } from './given-files.js';
 import { settingsOf, writeNodeFiles } from './node-files.js';
 import { initdbArguments, refuseOfficialVariables } from './official-variables.js';
+import { namesOwnCertificate, ownTlsSettings, tlsSettingsFor } from './own-certificate.js';
 import { type Peer, peerText } from './peer-list.js';
 import { answerEmpty, askPeers, othersOf } from './peers.js';
 import { admitSuperuser } from './superuser.js';
@@ -107,6 +110,7 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
   if (fromBackup === undefined) {
     const programs = { owner: ownerFor(dataDirectory), binDirectory: programsOf(binDirectory) };
     const writeCheckedFiles = async (folder: string): Promise<void> => {
+      storeAccess(folder, options.access ?? 'restricted');
       await refuseBadFiles(files, { folder, options, ...programs });
       writeNodeFiles(folder, options, files, programs);
     };
@@ -124,14 +128,26 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
       await admitSuperuser(dataDirectory, programs.owner, programs.owner.name);
     }
     const request = { ...base, newServer: { initdbArguments: initdbArguments(), complete } };
-    await runSteps(initSteps(await prepareInit(request), request));
+    const ready = await prepareInit(request);
+    // `init` does not see the settings of `run`.
+    const settings = { ...tlsSettingsFor('restricted', files.given, new Map()), ...files.given };
+    const hasTls = isOn(new Map(Object.entries(settings)), 'ssl');
+    const place = { ...self, dbname: 'postgres', passfile: ready.passfile };
+    const tls = hasTls && options.access !== 'open' ? { hasTls, conninfo: firstConninfo(place, hasTls) } : {};
+    await runSteps(initSteps({ ...ready, ...tls }, request));
   } else {
     // A new container has lost the password file of the interrupted run.
     const earlier = readRestored(dataDirectory);
     if (earlier !== null)
       storePassword(ownerFor(dataDirectory), earlier.passfile, workerRole, options.password);
     // A restore turns off what reaches outside, unless its own command line sets it.
-    const set = Object.entries({ ...files.given, ...settingsOf(options, files) }).map((one) => one.join('='));
+    // The backup may lack the node's own certificate. It then gets one at the next start.
+    const own = settingsOf({ ...options, access: undefined }, files);
+    const isOwn = (name: string): boolean =>
+      namesOwnCertificate(own['ssl_cert_file']) && name in ownTlsSettings;
+    const set = Object.entries({ ...files.given, ...own })
+      .filter(([name]) => !isOwn(name))
+      .map((one) => one.join('='));
     const request = { ...base, set, acceptDataLoss: options.acceptDataLoss };
     const { steps, node } = planRestore(await prepareRestore(request), request);
     await runSteps(steps);

@@ -29,6 +29,9 @@ export async function admitSuperuser(folder: string, owner: ServerOwner, role: s
 const superuserSql =
   'select rolname as name from pg_roles where rolsuper and rolcanlogin order by oid limit 1';
 
+/** Several tasks may need the rule at once. The last of them removes it. */
+let admitted = 0;
+
 /** Hardening may have renamed or disabled the role of initdb. It may also keep the workers' role from asking. */
 export async function asSuperuser<T>(
   dataDirectory: string,
@@ -43,8 +46,9 @@ export async function asSuperuser<T>(
     withSuperuser(directoryAt(dataDirectory), { owner, username, dbname: 'postgres' }, work);
   return attempt().catch(async (error: unknown) => {
     if (!(error instanceof ConnectionFailure) || error.kind !== 'auth') throw error;
+    admitted += 1;
     return admitSuperuser(dataDirectory, owner, username)
       .then(attempt)
-      .finally(() => admitSuperuser(dataDirectory, owner, null));
+      .finally(() => (--admitted === 0 ? admitSuperuser(dataDirectory, owner, null) : undefined));
   });
 }

@@ -136,6 +136,7 @@ const examples: Readonly<Record<string, readonly Example[]>> = {
   ],
   uri: [
     ['Print a URI for a Python application', 'uri --driver psycopg --client-user app --client-dbname shop'],
+    ['Print the certificate with which clients verify the pools', 'uri --ca'],
     ['Print a URI that bypasses the pools, for LISTEN', 'uri --haproxy --client-user app'],
     ['Print a URI that prefers a standby, for reads', 'uri --reads'],
     ["Print the dashboard's link, and the lines for Prometheus", 'uri --dashboard'],

@@ -26,7 +26,7 @@ test('the nodes of 0.9.0 are replaced behind the old pool without an error', (co
     const version = () => project.sql('n1', 'select pgkeeper.version()');
     assert.equal(await version(), '0.9.0');
     project.write('compose.yaml', readFileSync(composeFile, 'utf8'));
-    const errors = await errorsDuring(context, project.application(poolPort), async () => {
+    const errors = await errorsDuring(context, project.application(poolPort, 'disable'), async () => {
       const second = await project.shell('docker compose run --rm --no-deps n1');
       assert.equal(second.status, 4, second.stderr);
       assert.match(second.stderr, /another pgkeeper run uses/);
@@ -49,6 +49,6 @@ test('the new pool hides a switchover, and check passes', (context) =>
     assert.equal(await project.inspect('pool', '{{.Config.Image}}'), project.image);
     await project.untilPoolIsListed(true);
     const switchOver = () => project.exec('n1', 'pgkeeper', 'switchover');
-    assert.deepEqual(await errorsDuring(context, project.application(poolPort), switchOver), []);
+    assert.deepEqual(await errorsDuring(context, project.application(poolPort, 'disable'), switchOver), []);
     await until('check passes', () => project.exec('n1', 'pgkeeper', 'check').then(() => true), 60_000, 1000);
   }));

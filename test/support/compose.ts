@@ -142,15 +142,24 @@ export class ComposeProject {
   /** The client connects to the published port for writes. It ends with the sandbox. */
   async startClient(): Promise<void> {
     const setUp = `alter role postgres password 'client'; create table ${writesTable} (id bigint primary key)`;
-    await this.sql(await this.master(), setUp);
+    const master = await this.master();
+    await this.sql(master, setUp);
+    // The client is the superuser, which a new cluster admits only by a rule.
+    if ((await this.sql(master, 'show ssl')) === 'on')
+      await this.exec(
+        master,
+        'sh',
+        '-c',
+        'echo hostssl all postgres all scram-sha-256 | pgkeeper hba --file -',
+      );
     const args = [clientProgram, 'db', '127.0.0.1', '5432', '1', '1', '3'];
     const { stdout } = this.box.spawn(process.execPath, args, { PGPASSWORD: 'client' });
     createInterface({ input: stdout }).on('line', (line) => this.acknowledged.push(JSON.parse(line)));
   }
 
-  /** The role `app` on a published port. */
-  application(port: number): Application {
-    const uri = `postgresql://app:app@127.0.0.1:${port}/postgres`;
+  /** The role `app` on a published port. A cluster from before 0.10.0 has no TLS. */
+  application(port: number, sslmode: 'no-verify' | 'disable' = 'no-verify'): Application {
+    const uri = `postgresql://app:app@127.0.0.1:${port}/postgres?sslmode=${sslmode}`;
     return { box: this.box, uri, sql: async (query) => this.sql(await this.master(), query) };
   }
 

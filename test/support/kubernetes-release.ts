@@ -76,6 +76,8 @@ export class Release {
       // The pods of two releases must fit on a host with two cores.
       resources: { requests: { cpu: '150m' } },
       ...values,
+      // `sql` is the superuser, which a new cluster admits only by a rule.
+      hba: [...((values as { hba?: readonly string[] }).hba ?? []), 'host all postgres all scram-sha-256'],
     });
     const args = ['-n', namespace, verb, this.#release, chart, '-f', '-', ...flags];
     const outcome = await this.kubernetes.box.run('helm', args, { input });

@@ -35,7 +35,20 @@ auth:
 # With backups, archive_timeout defaults to 4min.
 settings: {}
 
-# Lines of pg_hba.conf. They go above `host all all all scram-sha-256`. Clients have the address of a proxy.
+# restricted: clients need TLS, postgres logs in only within a node's pod, pgkeeper not through the proxies, and the
+# nodes get a NetworkPolicy. open: none of that. Empty: a new cluster is restricted, and an existing one stays as it is.
+# Tools that run `helm template` cannot see what exists, so give them one of the two words.
+access: ''
+
+# With restricted access, only this release's pods reach the nodes' port 5432.
+networkPolicy:
+  enabled: true
+  # More entries of `from` for port 5432, such as {podSelector: {matchLabels: {app: debezium}}}.
+  serversFrom: []
+  # The same for port 8008. Empty admits every pod.
+  httpFrom: []
+
+# Lines of pg_hba.conf. They go above the limits of `access`, and above `host all all all scram-sha-256`. Clients have the address of a proxy.
 hba: []
 
 # Files *.sql and *.sh by name. They run once, when the cluster is created.
@@ -47,9 +60,11 @@ persistence:
   storageClass: ''
 
 tls:
-  # A Secret with tls.crt and tls.key, as cert-manager writes it. A renewed certificate is loaded by itself.
+  # More names and addresses for the generated certificates, which have those of the Services.
+  names: []
+  # Your own certificate: a Secret with tls.crt and tls.key, as cert-manager writes it. A renewed certificate is loaded by itself.
   existingSecret: ''
-  # Refuses connections without TLS.
+  # With existingSecret, refuses connections without TLS even if `access` or a line of `hba` admits them.
   required: false
   # The nodes verify each other's certificates against ca.crt of that Secret. The certificate must name every
   # node: RELEASE-pgkeeper-0 and so on.

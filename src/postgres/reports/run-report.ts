@@ -14,6 +14,7 @@ export const runTopics = {
   rules: 'its file of client rules',
   password: 'its password file',
   certificate: 'its new certificate',
+  authority: "the certificate of the cluster's CA",
   verification: 'the verification of certificates',
   objects: 'the SQL objects and grants of its release',
   zone: 'its zone',

@@ -15,6 +15,7 @@ export interface PoolFlags {
   readonly passwordFile: string;
   readonly tlsCert?: string;
   readonly tlsKey?: string;
+  readonly tlsNames?: string;
   readonly serverCaFile?: string;
   readonly requireTls?: boolean;
   readonly sessions?: string;
@@ -53,11 +54,16 @@ function sessionsOf({ sessions }: PoolFlags): number | null {
   return Number(sessions);
 }
 
-/** In pgbouncer.ini, the last line for a name counts. */
-export function formatIni(flags: PoolFlags, folder: string): string {
+export function targetOf(flags: PoolFlags): Peer {
   const [target, ...more] = parsePeers(flags.target, '--target');
   if (target === undefined || more.length > 0)
     throw wrongUsage("--target takes one address: HAProxy's write port");
+  return target;
+}
+
+/** In pgbouncer.ini, the last line for a name counts. */
+export function formatIni(flags: PoolFlags, folder: string, tls = tlsOf(flags)): string {
+  const target = targetOf(flags);
   const sessions = sessionsOf(flags);
   const { tracked, lines } = safeSettings(settingLines(flags.set ?? []));
   const ini = pgbouncerIni({
@@ -68,7 +74,7 @@ export function formatIni(flags: PoolFlags, folder: string): string {
     database: 'postgres',
     userlistFile: userlistIn(folder),
     takesMd5: false,
-    tls: tlsOf(flags),
+    tls,
     tracked,
     failoverMs,
   });

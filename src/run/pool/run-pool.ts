@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { poolConsole } from '../../postgres/upkeep/pool-login.js';
 import { openFileLimitOf } from '../../process/open-files.js';
@@ -21,8 +21,9 @@ import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js'
 import { lastingPasswordInFile } from '../../terminal/given-password.js';
 import { messageOf } from '../../text/error-text.js';
 import { markWhileClosed } from './closed-mark.js';
+import { ClusterTls } from './cluster-tls.js';
 import { dropLostClients } from './lost-clients.js';
-import { formatIni, listenerOf, type PoolFlags, tlsOf, userlistIn } from './pool-options.js';
+import { formatIni, listenerOf, type PoolFlags, userlistIn } from './pool-options.js';
 import { closeWhilePasswordIsWrong } from './wrong-password.js';
 
 const watchMs = 2000;
@@ -44,18 +45,19 @@ function requirePgBouncer(): void {
 /**
  * Node.js raises its own limit of open files as far as it can, and PgBouncer inherits that. If it is still too low, the
  * surplus clients get an error. They would otherwise make all clients hang, and a refusal to start would serve none.
+ * Returns lines for pgbouncer.ini.
  */
-function withinOpenFiles(ini: string): string {
+function limitOfOpenFiles(ini: string): string {
   const settings = iniSettings(ini);
   const needed = openFilesFor(settings);
   const limit = openFileLimitOf(process.pid)?.soft ?? needed;
-  if (limit >= needed) return ini;
+  if (limit >= needed) return '';
   const clients = Number(settings.get('max_client_conn')) - (needed - limit);
   const fact = `PgBouncer needs ${needed} open files for its clients and sessions, but may open only ${limit}`;
   const fix = "Raise the container's limit nofile (ulimit -n).";
   if (!(clients > 0)) throw refused(fact, [fix]);
   console.error(`pgkeeper: ${fact}, so the pool takes only ${clients} clients. ${fix}`);
-  return `${ini}max_client_conn = ${clients}\n`;
+  return `max_client_conn = ${clients}\n`;
 }
 
 export async function runPool(flags: PoolFlags): Promise<ExitCode> {
@@ -63,10 +65,13 @@ export async function runPool(flags: PoolFlags): Promise<ExitCode> {
   const ended = new AbortController();
   try {
     const ini = join(folder, 'pgbouncer.ini');
-    writeFileSync(ini, withinOpenFiles(formatIni(flags, folder)));
+    const moreLines = limitOfOpenFiles(formatIni(flags, folder));
+    const cluster = new ClusterTls(flags, folder);
     requirePgBouncer();
     if (process.getuid?.() === 0)
       throw refused('PgBouncer does not run as root; start the pool as another user');
+    await cluster.update();
+    void cluster.follow(ended.signal);
     const password = (): string => passwordInUserlist(readFileOrEmpty(userlistIn(folder))) ?? '';
     const { host, port } = listenerOf(flags);
     const conninfo = poolConsole({ host: host === '*' || isWildcard(host) ? '127.0.0.1' : host, port });
@@ -76,24 +81,28 @@ export async function runPool(flags: PoolFlags): Promise<ExitCode> {
     markWhileClosed(port, login, ended.signal).catch((error: unknown) =>
       console.error(`pgkeeper: a readiness probe will not see when this pool is closed: ${messageOf(error)}`),
     );
-    return await supervise(ini, followerOf(flags, folder));
+    return await supervise(ini, followerOf(flags, ini, cluster, moreLines));
   } finally {
     ended.abort();
     rmSync(folder, { recursive: true, force: true });
   }
 }
 
-/** Returns a function that writes the user list, and says whether it or a file of TLS has changed. */
-function followerOf(flags: PoolFlags, folder: string): () => boolean {
-  const { certFile, keyFile, serverCaFile } = tlsOf(flags) ?? {};
+/** Returns a function that writes PgBouncer's files, and says whether one of them or a file of TLS has changed. */
+function followerOf(flags: PoolFlags, ini: string, cluster: ClusterTls, moreLines: string): () => boolean {
+  const folder = dirname(ini);
   let loaded = '';
   return () => {
+    const { certFile, keyFile, serverCaFile } = cluster.tls ?? {};
+    const settings = formatIni(flags, folder, cluster.tls) + moreLines;
     const userlist = formatUserlist(lastingPasswordInFile(flags.passwordFile));
     const present = [
+      settings,
       userlist,
       ...[certFile, keyFile, serverCaFile].map((file) => file && readFileOrEmpty(file)),
     ].join();
     if (present === loaded) return false;
+    writeFileSync(ini, settings);
     writeFileSync(userlistIn(folder), userlist, { mode: 0o600 });
     loaded = present;
     return true;

@@ -16,6 +16,7 @@ import { formatConninfo, formatHostPort } from '../../core/formats/conninfo.js';
 import { pollUntil, readUntil } from '../../poll-until.js';
 import { beginSetting, readStoredSettings } from '../../postgres/registry/cluster-settings.js';
 import { readHbaServer, readStoredRules } from '../../postgres/registry/hba.js';
+import { installAuthority, type KeyPair, readTlsFacts } from '../../postgres/upkeep/authority.js';
 import {
   installPoolLogin,
   isPoolLoginIntact,
@@ -92,6 +93,25 @@ export class ClusterChanges {
     await installPoolLogin(client, password).catch((error: unknown) => {
       throw sqlFailure(error);
     });
+  }
+
+  /** Returns why it is not stored, or nothing. The pool works without it. */
+  async installAuthority(authority: KeyPair): Promise<readonly string[]> {
+    const { client } = this.#master;
+    const { rows } = await client.query('select from pg_roles where rolname = current_user and rolsuper');
+    if (rows.length === 0)
+      return [
+        "only a superuser can do that; run this command on the master's host as root, and then here again",
+      ];
+    await installAuthority(client, authority, false).catch((error: unknown) => {
+      throw sqlFailure(error);
+    });
+    const stored = (await readTlsFacts(client))?.certificate;
+    if (!stored)
+      return [
+        "the master's module pg_keeper cannot hide the key; run pgkeeper restart, and repeat this command",
+      ];
+    return stored === authority.certificate ? [] : ['another command has just done that; repeat this one'];
   }
 
   /** Puts the lines above the shared rules. */

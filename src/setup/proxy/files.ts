@@ -2,10 +2,9 @@
 
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createSecureContext } from 'node:tls';
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { trackedSetting } from '../../postgres/upkeep/pool-module.js';
@@ -35,6 +34,7 @@ import { messageOf } from '../../text/error-text.js';
 import type { Inspection } from './inspect.js';
 import { includeLine, type ManagedFiles, managedFiles, withIncluded } from './managed/worker-files.js';
 import type { ProxyRequest } from './options.js';
+import { type PoolCertificate, poolCertificateFor } from './pool-certificate.js';
 import { formatSaved, type Saved } from './saved-options.js';
 
 export interface Written {
@@ -48,7 +48,7 @@ export interface Written {
   /** Null without a pool. */
   readonly pool: {
     readonly password: string;
-    readonly tls: PoolTls | null;
+    readonly tls: (PoolTls & Pick<PoolCertificate, 'signer' | 'newAuthority'>) | null;
     readonly user: Account | null;
     /** The files that PgBouncer must be able to open. */
     readonly openFiles: number;
@@ -260,42 +260,15 @@ function passwordFor({ password }: Inspection, userlist: string): string {
 
 /** Adds the files that it names to `contents`. The pool's user may not be able to read the given ones. */
 function tlsOf(
-  { folder, certificate }: ProxyRequest,
-  { facts, serverCa }: Inspection,
+  request: ProxyRequest,
+  found: Inspection,
   contents: Map<string, string>,
-): PoolTls {
-  const [certFile, keyFile] = [join(folder, 'pool.crt'), join(folder, 'pool.key')];
-  const source = certificate ?? (existsSync(certFile) ? { certFile, keyFile } : null);
-  const { cert, key } =
-    source === null
-      ? selfSigned()
-      : { cert: readFileOrEmpty(source.certFile), key: readFileOrEmpty(source.keyFile) };
-  try {
-    if (cert === '' || key === '') throw new Error('one of them is empty or cannot be read');
-    createSecureContext({ cert, key });
-  } catch (error) {
-    throw wrongUsage(
-      `${source?.certFile} and ${source?.keyFile} are no certificate with its key: ${messageOf(error)}`,
-      ['Give both in PEM format, and the key without a passphrase.'],
-    );
-  }
-  contents.set('pool.crt', cert).set('pool.key', key);
+): NonNullable<Written['pool']>['tls'] {
+  const [{ folder }, { facts, serverCa }] = [request, found];
+  const files = { certFile: join(folder, 'pool.crt'), keyFile: join(folder, 'pool.key') };
+  const { certificate, key, ...origin } = poolCertificateFor(request, found, files);
+  contents.set('pool.crt', certificate).set('pool.key', key);
   if (serverCa) contents.set('servers.crt', `${serverCa}\n`);
   const serverCaFile = serverCa ? join(folder, 'servers.crt') : null;
-  return { isRequired: requiresTls(facts), certFile, keyFile, serverCaFile };
-}
-
-function selfSigned(): { readonly cert: string; readonly key: string } {
-  const args = 'req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=pgkeeper-pool -keyout - -out -'.split(
-    ' ',
-  );
-  const { stdout } = spawnSync('openssl', args, { encoding: 'utf8' });
-  const part = (kind: string): string | undefined =>
-    new RegExp(`-----BEGIN ${kind}-----[^-]+-----END ${kind}-----\n`).exec(stdout ?? '')?.[0];
-  const [cert, key] = [part('CERTIFICATE'), part('PRIVATE KEY')];
-  if (cert === undefined || key === undefined)
-    throw refused('the servers have TLS, so the pool needs a certificate, and openssl could not make one', [
-      'Give --tls-cert and --tls-key, or install openssl.',
-    ]);
-  return { cert, key };
+  return { isRequired: requiresTls(facts), ...files, serverCaFile, ...origin };
 }

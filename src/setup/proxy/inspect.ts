@@ -6,6 +6,7 @@ import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { answered, type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { readFileRules, readHbaServer, readMemberships } from '../../postgres/registry/hba.js';
+import { type KeyPair, readTlsFacts } from '../../postgres/upkeep/authority.js';
 import { isPoolLoginIntact, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { type RuleFacts, workerRolesOf } from '../../proxy/client-rules.js';
@@ -38,6 +39,10 @@ export interface Inspection extends ProxyNodes, HostNames {
   readonly password: string | null | undefined;
   /** The certificates by which the workers verify the servers, or ''. Null if they do not verify them. */
   readonly serverCa: string | null;
+  /** Signs the pool's certificate. Null if the cluster has none, or if this role may not read its key. */
+  readonly authority: KeyPair | null;
+  /** The cluster has none, and this command may get a superuser's session on the master. */
+  readonly mayCreateAuthority: boolean;
 }
 
 /** The default T, for a cluster whose workers do not answer. */
@@ -84,6 +89,10 @@ export async function inspectCluster(
       isLoginBroken
         ? ((await readPoolPassword(client).catch(() => null)) ?? undefined)
         : readPoolPassword(client);
+    const password = request.poolPort === null ? undefined : await readPassword();
+    // Undefined if this role has lost its right to ask. The pool then keeps its certificate.
+    const tls = request.poolPort === null ? undefined : await readTlsFacts(client).catch(() => undefined);
+    const isMaster = (await client.query('select where not pg_is_in_recovery()')).rows.length > 0;
     return {
       ...found,
       ...(await resolveHostNames(found.nodes, request.usesDns)),
@@ -93,7 +102,9 @@ export async function inspectCluster(
       failoverMs: times.length === 0 ? defaultFailoverMs : Math.max(...times),
       facts,
       consoles: await consolesOn(session),
-      password: request.poolPort === null ? undefined : await readPassword(),
+      password,
+      authority: tls?.authority ?? null,
+      mayCreateAuthority: tls !== undefined && !tls?.certificate && (isMaster || password === undefined),
       serverCa: verifying.length === 0 ? null : [...authorities].join('\n').trim(),
     };
   } catch (error) {

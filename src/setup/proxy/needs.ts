@@ -41,6 +41,12 @@ export function preparationsOf(request: ProxyRequest, found: Inspection, { pool 
       text: `${found.password === undefined ? 'create' : 'repair'} the role and the schema ${poolRole}, by which the pool checks the passwords of clients`,
       make: (changes) => changes.installLogin(pool.password),
     });
+  const authority = pool.tls?.newAuthority;
+  if (authority)
+    needs.push({
+      text: "create the cluster's certificate authority, with which clients verify every pool",
+      make: (changes) => changes.installAuthority(authority),
+    });
   const lines = missingPoolRules(found.facts);
   const place = consoleOf(request, found);
   // With its pool's name, `hba --file` removes the rule once that pool is retired.

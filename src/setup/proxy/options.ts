@@ -65,6 +65,8 @@ export interface ProxyRequest extends Tuning {
   readonly poolPort: number | null;
   readonly checkMs: number;
   readonly certificate: { readonly certFile: string; readonly keyFile: string } | null;
+  /** With --apply or --install. */
+  readonly changesCluster: boolean;
 }
 
 /** Both programs read such a host as one word. */
@@ -140,6 +142,7 @@ export function requestOf(options: ProxyOptions): ProxyRequest {
     readPort,
     poolPort: pooler === true ? poolPort : null,
     checkMs: Math.round(interval.ms),
+    changesCluster: options.apply === true || options.install === true,
     certificate:
       tlsCert === undefined || tlsKey === undefined
         ? null

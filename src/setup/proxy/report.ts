@@ -222,8 +222,13 @@ function poolNotes({ request, outcome, written: { pool } }: Result): readonly st
     ...(tls
       ? [`${tls.isRequired ? 'requires TLS, as your client rules do' : 'offers TLS'}, with ${tls.certFile}`]
       : []),
-    ...(tls && request.certificate === null
-      ? ['takes another certificate with --tls-cert and --tls-key']
+    ...(tls?.signer === 'cluster'
+      ? ['can be verified by clients with the output of: pgkeeper uri --ca']
+      : []),
+    ...(tls?.signer === 'none'
+      ? [
+          "cannot be verified by clients until you run this with --apply or --install on the master's host, and then here",
+        ]
       : []),
     ...(pool?.user ? [`reads its secrets in ${request.folder} as the user ${pool.user.name}`] : []),
   ];

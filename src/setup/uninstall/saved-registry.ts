@@ -3,6 +3,7 @@
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
+import { authorityRemoval } from '../../postgres/upkeep/authority.js';
 import { poolLoginRemoval, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { flushAsync } from '../../process/files/durable-async.js';
@@ -74,6 +75,6 @@ export async function poolLeftovers(client: pg.Client): Promise<readonly string[
   if ((await readPoolPassword(client)) === undefined) return [];
   return [
     "the pools of pgkeeper stop working when this server restarts without the module pg_keeper. Before that, give their applications the server's own address",
-    `the login of the pools stays. When no PgBouncer uses it, run: ${poolLoginRemoval}`,
+    `the login of the pools stays. When no PgBouncer uses it, run: ${poolLoginRemoval} ${authorityRemoval}`,
   ];
 }

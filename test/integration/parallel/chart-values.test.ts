@@ -89,6 +89,8 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       ['settings: {shared_buffers: 2Gi}', /settings.shared_buffers: .* Write 2GB/],
       ['persistence: {size: 100}', /100 bytes. Give a size with its unit/],
       ['persistence: {size: 10GB}', /size/],
+      ['access: closed', /access/],
+      ['{access: restricted, image: {tag: 0.9.0}}', /Change image.tag/],
       ['tls: {required: true}', /Set tls.existingSecret/],
       ['tls: {verifyNodes: true}', /Set tls.existingSecret/],
       ['{tls: {verifyNodes: true, existingSecret: a}, image: {tag: 0.4.0}}', /Change image.tag/],
@@ -125,6 +127,42 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(jobsOf(`${backup}restore: {stanza: production}`), []);
     const again = ['2027-01-09', '2'].flatMap((value) => jobsOf(`startEmpty: ${value}`, '--is-upgrade'));
     assert.equal(new Set([...jobsOf(''), ...again]).size, 3);
+  });
+
+  test('a new release gets a NetworkPolicy, and an upgrade gets one only on request', () => {
+    const hasPolicy = (values: string, ...flags: readonly string[]): boolean =>
+      new RenderedChart(values, flags).manifests.some(({ kind }) => kind === 'NetworkPolicy');
+    assert.equal(hasPolicy('', '--is-upgrade'), false);
+    assert.equal(hasPolicy('access: restricted', '--is-upgrade'), true);
+    for (const values of ['access: open', 'createCluster: false', 'networkPolicy: {enabled: false}'])
+      assert.equal(hasPolicy(values), false, values);
+    const rendered = new RenderedChart('networkPolicy: {serversFrom: [{ipBlock: {cidr: 10.1.0.0/16}}]}');
+    const own = { 'app.kubernetes.io/instance': 'db', 'app.kubernetes.io/name': 'pgkeeper' };
+    assert.deepEqual(rendered.manifest('NetworkPolicy').spec?.['ingress'], [
+      { from: [{ podSelector: { matchLabels: own } }] },
+      { from: [{ ipBlock: { cidr: '10.1.0.0/16' } }], ports: [{ port: 5432 }] },
+      { ports: [{ port: 8008 }] },
+    ]);
+    for (const { metadata } of rendered.pods)
+      assert.deepEqual({ ...metadata.labels, ...own }, metadata.labels);
+  });
+
+  test('the nodes learn the addresses of the proxies, and the certificates get the names of the Services', () => {
+    const rendered = new RenderedChart('{pooler: {enabled: true}, tls: {names: [db.example]}}', [
+      '-n',
+      'shop',
+    ]);
+    const variables = rendered.variables('postgres');
+    assert.equal(variables['PGKEEPER_ACCESS'], '');
+    assert.equal(variables['PGKEEPER_SET'], 'ssl_cert_file=pgkeeper.server.pem');
+    assert.equal(variables['PGKEEPER_PROXIES'], 'db-pgkeeper-proxy-pods,db-pgkeeper-pool-pods');
+    for (const suffix of ['-proxy-pods', '-pool-pods'])
+      assert.equal(rendered.manifest('Service', suffix).spec?.['clusterIP'], 'None');
+    assert.match(
+      variables['PGKEEPER_TLS_NAMES'] ?? '',
+      /^db-pgkeeper,.*,db-pgkeeper-read.shop.svc,.*,db.example$/,
+    );
+    assert.match(rendered.variables('pgbouncer')['POOL_TLS_NAMES'] ?? '', /^db-pgkeeper-pool,.*,db.example$/);
   });
 
   test('values need no quotes', () => {

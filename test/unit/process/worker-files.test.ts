@@ -32,7 +32,7 @@ function emptyDataDirectory(t: TestContext): string {
 test('each operation has its list of files', () => {
   assertFiles(
     filesWhere('rewind', 'keep'),
-    `addresses archive guard no-archive nodes run.json run.ca stale stderr unfinished upgrade
+    `addresses archive guard no-archive nodes run.json run.ca run.access server.pem stale stderr unfinished upgrade
     first-start.conf private.conf run.conf set.conf memory.conf password.key lines.json http-token proxies`,
   );
   assertFiles(
@@ -75,7 +75,7 @@ test('a restore removes known and unknown pgkeeper files, but no configuration',
   const removed = removedByRestore(entries);
   assertFiles(
     entries.filter((name) => !removed.includes(name)),
-    'first-start.conf private.conf run.conf set.conf memory.conf included new.conf base',
+    'first-start.conf private.conf run.access server.pem run.conf set.conf memory.conf included new.conf base',
   );
 });
 

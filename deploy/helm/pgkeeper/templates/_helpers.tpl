@@ -75,6 +75,30 @@ labels:
 {{- if regexMatch "^v?0\\.4(\\.0)?($|[-_@])" (.Values.image.tag | default "") }}true{{ end -}}
 {{- end -}}
 
+{{/* An image before 0.10.0 makes no certificate, and knows no value `access`. */}}
+{{- define "pgkeeper.isImageBefore010" -}}
+{{- if regexMatch "^v?0\\.[4-9](\\.[0-9]+)?($|[-_@])" (.Values.image.tag | default "") }}true{{ end -}}
+{{- end -}}
+
+{{/* Takes a list of the context and suffixes of Services. Gives the names for a generated certificate. */}}
+{{- define "pgkeeper.tlsNames" -}}
+{{- $root := first . -}}
+{{- $names := list -}}
+{{- range $suffix := rest . -}}
+{{- $service := print (include "pgkeeper.name" $root) $suffix -}}
+{{- $names = append $names $service -}}
+{{- range list "" ".svc" ".svc.cluster.local" }}{{ $names = append $names (print $service "." $root.Release.Namespace .) }}{{ end -}}
+{{- end -}}
+{{- concat $names ($root.Values.tls.names | default list) | join "," -}}
+{{- end -}}
+
+{{/* An upgrade adds no policy by itself, because that could cut off clients. */}}
+{{- define "pgkeeper.hasNetworkPolicy" -}}
+{{- $exists := lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace (include "pgkeeper.name" .) -}}
+{{- $isRestricted := ternary (eq (toString .Values.access) "restricted") (or $exists (and .Release.IsInstall .Values.createCluster)) (not (empty .Values.access)) -}}
+{{- if and $isRestricted (ne (toString .Values.networkPolicy.enabled) "false") }}true{{ end -}}
+{{- end -}}
+
 {{- define "pgkeeper.restoreProblem" -}}
 {{- if and .Values.restore.stanza (not .Values.createCluster) -}}
 createCluster=false forbids the restore of restore.stanza. To restore, set createCluster=true. If the restore is done, remove the values of restore.

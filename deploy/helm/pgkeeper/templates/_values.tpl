@@ -75,6 +75,7 @@ auth: {}
 settings: {}
 persistence: {size: 10Gi}
 tls: {}
+networkPolicy: {}
 backup: {}
 restore: {}
 metrics: {annotations: true}

@@ -1,7 +1,10 @@
 {{- include "pgkeeper.normalize" . -}}
 {{- /* The relations between values. The schema checks each value alone. */ -}}
 {{- if and .Values.tls.required (not .Values.tls.existingSecret) }}
-{{- fail "tls.required needs a certificate. Set tls.existingSecret." }}
+{{- fail "tls.required is for your own certificate. Set tls.existingSecret, or use access=restricted instead." }}
+{{- end }}
+{{- if and (eq (toString .Values.access) "restricted") (include "pgkeeper.isImageBefore010" .) }}
+{{- fail "access=restricted needs an image of pgkeeper 0.10.0 or later. Change image.tag." }}
 {{- end }}
 {{- if .Values.tls.verifyNodes }}
 {{- if not .Values.tls.existingSecret }}

@@ -101,8 +101,13 @@ spec:
             {{- end }}
             {{- end }}
             {{- /* An image before 0.10.0 would warn of this variable. */}}
-            {{- if and $token (not (regexMatch "^v?0\\.[4-9]($|[-._@])" (.Values.image.tag | default ""))) }}
+            {{- if and $token (not (include "pgkeeper.isImageBefore010" .)) }}
             - {name: PGKEEPER_HTTP_TOKEN_SOURCE, value: /etc/pgkeeper/http/http-token}
+            {{- end }}
+            {{- if not (include "pgkeeper.isImageBefore010" .) }}
+            - {name: PGKEEPER_ACCESS, value: {{ .Values.access | default "" | quote }}}
+            - {name: PGKEEPER_PROXIES, value: '{{ $name }}-proxy-pods{{ if .Values.pooler.enabled }},{{ $name }}-pool-pods{{ end }}'}
+            - {name: PGKEEPER_TLS_NAMES, value: {{ include "pgkeeper.tlsNames" (list . "" "-read") | quote }}}
             {{- end }}
             {{- if .Values.tls.verifyNodes }}
             - {name: PGKEEPER_PEER_CA_FILE, value: /etc/pgkeeper/tls/ca.crt}
@@ -113,10 +118,14 @@ spec:
             {{- end }}
             - name: PGKEEPER_SET
               value: |-
-                ssl={{ if $tls }}on{{ else }}off{{ end }}
                 {{- if $tls }}
+                ssl=on
                 ssl_cert_file=/etc/pgkeeper/tls/tls.crt
                 ssl_key_file=/etc/pgkeeper/tls/tls.key
+                {{- else if include "pgkeeper.isImageBefore010" . }}
+                ssl=off
+                {{- else }}
+                ssl_cert_file=pgkeeper.server.pem
                 {{- end }}
                 {{- if .Values.backup.enabled }}
                 archive_mode=on

@@ -83,7 +83,7 @@ spec:
             {{- range $setting, $value := .Values.pooler.settings }}
             - {{ printf "--set=%s=%s" $setting $value | replace "$" "$$" | quote }}
             {{- end }}
-          env: {{ toJson $variables }}
+          env: {{ append $variables (dict "name" "POOL_TLS_NAMES" "value" (include "pgkeeper.tlsNames" (list . "-pool"))) | toJson }}
           terminationMessagePolicy: FallbackToLogsOnError
           ports:
             - {name: pool, containerPort: 6432}

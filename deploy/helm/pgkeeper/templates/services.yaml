@@ -52,3 +52,17 @@ spec:
     - {name: postgresql, port: 5432}
     - {name: http, port: 8008}
 {{- end }}
+{{- range $component := list "proxy" (ternary "pool" "" (.Values.pooler.enabled | default false)) | compact }}
+---
+# Tells the nodes from which addresses they must refuse the role pgkeeper.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "pgkeeper.metadata" (list $ (printf "-%s-pods" $component) $component) | nindent 2 }}
+spec:
+  clusterIP: None
+  ipFamilyPolicy: PreferDualStack
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "pgkeeper.selector" (list $ $component) | nindent 4 }}
+{{- end }}

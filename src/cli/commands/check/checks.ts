@@ -27,6 +27,7 @@ import { missingPartFindings } from './missing/missing.js';
 import { poolLoginFindings } from './missing/pool-login.js';
 import { unitFileFindings } from './missing/unit-files.js';
 import { nextStartFindings, startWarning } from './next-start.js';
+import { openAccessFindings } from './open-access.js';
 import { openListenerFindings } from './open-listeners.js';
 import type { Peers } from './peers.js';
 import { poolSafetyFindings } from './pool-safety.js';
@@ -221,6 +222,7 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
   ),
   onMaster(({ settings, session, cluster }) => poolSafetyFindings(settings, session, cluster)),
   // Advice only.
+  { worker: 'never', run: ({ name, session }) => openAccessFindings(name, session.client) },
   { worker: 'never', run: ({ name, session }) => publicationFindings(name, session.client) },
   // An upgrade must raise no alert, so the workers leave this out.
   {

@@ -24,6 +24,7 @@ const secrets: Readonly<Record<string, string>> = {
   'pgkeeper.settings': 'the settings',
   'pgkeeper.hba': 'the client rules',
   [`${poolRole}.secret`]: "the pool's password",
+  'pgkeeper_tls.authority': "the key of the cluster's CA",
 };
 
 /**
@@ -37,7 +38,7 @@ async function readPublications(client: pg.Client): Promise<readonly Publication
     (await ask(`select where to_regclass('pg_publication_namespace') is not null`)).length > 0;
   return ask(`select quote_ident(pubname) as name, array_agg(nspname || '.' || relname order by nspname, relname) as tables
     from pg_publication p, pg_class c join pg_namespace n on n.oid = c.relnamespace
-    where nspname in ('pgkeeper', '${poolRole}') and relkind = 'r' and relpersistence = 'p'
+    where nspname in ('pgkeeper', '${poolRole}', 'pgkeeper_tls') and relkind = 'r' and relpersistence = 'p'
       and (puballtables <> exists (select from pg_publication_rel where prpubid = p.oid and prrelid = c.oid)
         ${hasSchemas ? 'or exists (select from pg_publication_namespace where pnpubid = p.oid and pnnspid = n.oid)' : ''})
     group by pubname order by pubname`);

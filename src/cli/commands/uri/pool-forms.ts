@@ -68,7 +68,7 @@ const forms = {
   }),
   'node-postgres': (parts) => ({
     uri: uriWith(parts, [
-      // The driver verifies the certificate in every other mode, and a pool's is self-signed by default.
+      // The driver verifies the certificate in every other mode, and only the client knows where it keeps the CA's file.
       ['sslmode', parts.hasTls ? 'no-verify' : null],
       ['query_timeout', 1000 * parts.silenceSeconds],
     ]),
@@ -76,6 +76,11 @@ const forms = {
     notes: [
       `node-postgres takes only one host, so this URI needs the code in docs/drivers.md, "node-postgres", with connectionTimeoutMillis: ${1000 * parts.timeoutSeconds}.`,
       queryLimitNote('query_timeout', parts),
+      ...(parts.hasTls
+        ? [
+            'To verify the pools, save the output of pgkeeper uri --ca as FILE, and replace sslmode=no-verify with sslmode=verify-full&sslrootcert=FILE.',
+          ]
+        : []),
     ],
   }),
 } as const satisfies Record<Driver | 'node-postgres', (parts: PoolParts) => PoolForm>;

@@ -16,6 +16,7 @@ import { portOf } from '../../../setup/proxy/options.js';
 import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';
 import { parseDuration } from '../../../text/duration.js';
+import { authorityCertificate } from './authority.js';
 import { printDashboard } from './dashboard.js';
 import {
   type Driver,
@@ -35,6 +36,7 @@ export interface UriOptions extends ConnectionOptions {
   readonly clientUser?: string;
   readonly clientDbname?: string;
   readonly pools?: boolean;
+  readonly ca?: boolean;
   /** HAProxy's write port. */
   readonly haproxy?: string;
   readonly dashboard?: string | true;
@@ -56,6 +58,12 @@ export async function runUri(options: UriOptions): Promise<ExitCode> {
   }
   if (options.clientUser === '' || options.clientDbname === '')
     throw wrongUsage('--client-user and --client-dbname must not be empty');
+  if (options.ca === true) {
+    const certificate = await withSession(conninfoOf(options), authorityCertificate);
+    if (options.json === true) printJson({ certificate });
+    else print(certificate.trimEnd());
+    return exitCodes.done;
+  }
   const { driver, connectTimeout, haproxy } = options;
   const given = connectTimeout === undefined ? null : secondsOf(connectTimeout);
   const writePort = haproxy === undefined ? null : String(portOf('--haproxy', haproxy));

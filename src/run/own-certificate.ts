@@ -1,0 +1,102 @@
+/** Gives a node a certificate unless the operator does. The cluster's certificate authority signs it once that exists. */
+import { chmodSync, existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { withClient } from '../postgres/client/connect.js';
+import { parseCertificates } from '../postgres/client/end-dates.js';
+import { installAuthority, type KeyPair, readTlsFacts } from '../postgres/upkeep/authority.js';
+import { isCurrent, issueCertificate, newAuthority } from '../process/certificates.js';
+import { replaceFile } from '../process/files/durable.js';
+import { readFileOrEmpty } from '../process/read-file-or-empty.js';
+import { reloadBySignal } from '../process/reload.js';
+import { configuredSettings } from '../process/start-configuration.js';
+import { isUpgrading } from '../process/upgrade-journal.js';
+import { workerLogin } from '../process/worker-login.js';
+import type { SettingValues } from '../setup/host/options.js';
+import { isRunning, isStandby } from '../setup/node/local-server.js';
+import { parseBoolean } from '../text/setting-values.js';
+import { accessOf } from './access.js';
+import type { Run } from './context.js';
+import type { Access, RunOptions } from './options.js';
+import { asSuperuser } from './superuser.js';
+import type { PeriodicTask } from './tasks.js';
+
+/** One file has the certificate and its key, so that one rename replaces both. */
+const fileName = 'pgkeeper.server.pem';
+/** The authority changes only if the operator drops it, or if a failover loses it at once. */
+const recheckMs = 30_000;
+
+export const ownTlsSettings: SettingValues = { ssl: 'on', ssl_cert_file: fileName, ssl_key_file: fileName };
+
+/**
+ * `others` are the server's settings that `run` has not written. `join` has copied the master's to there, and the Helm
+ * chart overrides those by naming the node's own file.
+ */
+export function tlsSettingsFor(
+  access: Access | null,
+  given: SettingValues,
+  others: ReadonlyMap<string, string>,
+): SettingValues {
+  if ('ssl' in given) return {};
+  if (given['ssl_cert_file'] === fileName) return access === null ? { ssl: 'off' } : ownTlsSettings;
+  const file = given['ssl_cert_file'] ?? others.get('ssl_cert_file');
+  const isFree = file === undefined ? parseBoolean(others.get('ssl') ?? 'off') !== true : file === fileName;
+  return access !== null && isFree ? ownTlsSettings : {};
+}
+
+export const namesOwnCertificate = (file: string | undefined): boolean => file === fileName;
+
+const hostsOf = ({ self, tlsNames }: RunOptions): readonly string[] => [self.host, ...tlsNames];
+
+function writeCertificate(folder: string, options: RunOptions, authority: KeyPair | null): void {
+  const { certificate, key } = issueCertificate('pgkeeper node', hostsOf(options), authority);
+  replaceFile(join(folder, fileName), certificate + key);
+}
+
+/** Kubernetes' fsGroup makes the file writable for its group, and PostgreSQL then refuses it. */
+export function provideCertificate(folder: string, options: RunOptions): void {
+  if (existsSync(join(folder, fileName))) chmodSync(join(folder, fileName), 0o600);
+  else writeCertificate(folder, options, null);
+}
+
+export function authorityTask({ options, logger }: Run): PeriodicTask {
+  const { dataDirectory } = options;
+  let state: 'standby' | 'due' | 'done' = 'standby';
+  let dueAt = 0;
+  return {
+    topic: 'authority',
+    fix: 'remove the cause; until then clients may be unable to verify this node',
+    retryMs: 10_000,
+    perform: async () => {
+      if (
+        accessOf(dataDirectory, options) === null ||
+        !isRunning(dataDirectory) ||
+        isUpgrading(dataDirectory)
+      )
+        return;
+      const isOwn = namesOwnCertificate(configuredSettings(dataDirectory)('ssl_cert_file'));
+      // A failover can lose the change, so each term as master looks again. The first round is left to the promotion.
+      if (isStandby(dataDirectory)) state = 'standby';
+      else if (state === 'standby') state = 'due';
+      else if (state === 'due') {
+        await asSuperuser(dataDirectory, async ({ client }) => {
+          const isMissing = isOwn && !(await readTlsFacts(client))?.certificate;
+          await installAuthority(client, isMissing ? newAuthority() : null, true);
+        });
+        [state, dueAt] = ['done', 0];
+      }
+      if (!isOwn || performance.now() < dueAt) return;
+      // The worker reports a server that takes no login.
+      const session = { applicationName: 'pgkeeper run', connectTimeoutMs: 3000 };
+      const facts = await withClient(workerLogin(dataDirectory), session, readTlsFacts).catch(() => null);
+      if (facts === null) return;
+      const [present] = parseCertificates(readFileOrEmpty(join(dataDirectory, fileName)));
+      const { authority } = facts;
+      if (authority !== null && !(present && isCurrent(present, hostsOf(options), authority))) {
+        writeCertificate(dataDirectory, options, authority);
+        await reloadBySignal(dataDirectory);
+        logger.info('this node has a new certificate, which clients can verify with: pgkeeper uri --ca');
+      }
+      dueAt = performance.now() + recheckMs;
+    },
+  };
+}
