@@ -122,7 +122,7 @@ function addWorker(program: Command, finish: Finish): void {
     .option('--handover', 'on SIGTERM, switch over first if this node is the master')
     .action(async (options) => {
       const { runWorker } = await import('../daemon/worker.js');
-      finish(await runWorker(loadRequestOf(options), options.handover === true));
+      finish(await runWorker(loadRequestOf(options, true), options.handover === true));
     });
 }
 

@@ -114,6 +114,7 @@ export class JobList {
     if (worker.registry?.version === this.#version) return;
     this.#version = worker.registry?.version;
     scheduler.wake('diagnosis', 50);
+    if (worker.registry !== null) this.parts.logins.onNewRegistry(worker.registry);
   }
 
   /** A reload may have changed pg_hba.conf, a certificate or a setting that an election needs. */

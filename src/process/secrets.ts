@@ -52,7 +52,11 @@ export async function withProgramAccess<T>(
   });
   // The program does not inherit PGPASSWORD from this process (run-command.ts), so it is passed explicitly.
   const password = resolved.get('password');
+  // An older libpq refuses the keyword, but ignores the variable.
+  const methods = resolved.get('require_auth');
+  open.delete('require_auth');
   const environment = {
+    ...(methods === undefined ? {} : { PGREQUIREAUTH: methods }),
     ...(password === undefined ? {} : { PGPASSWORD: password }),
     // The program must reach the server that pgkeeper's own sessions reach.
     ...(process.env['PGHOSTADDR'] ? { PGHOSTADDR: resolved.get('hostaddr') ?? '' } : {}),

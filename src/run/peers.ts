@@ -2,10 +2,12 @@
  * Asks the peers what they have. A node without data answers on PostgreSQL's port too, with an error that says so.
  * Silence proves nothing: that peer may have the only copy of the data.
  */
+
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { formatConninfo } from '../core/formats/conninfo.js';
 import { isLoopback } from '../core/formats/conninfo-rules.js';
+import { noPlainPassword } from '../core/formats/login-demands.js';
 import { withClient } from '../postgres/client/connect.js';
 import { classifyFailure, isSilence } from '../postgres/client/failure.js';
 import { refuseClient } from '../postgres/client/refuse-client.js';
@@ -51,7 +53,7 @@ const recordText = ' and it has recorded a cluster';
 /** In a startup packet, this asks for an empty cluster. */
 const creationRequest = '\0database\0pgkeeper_create\0';
 
-function askPeer(peer: Peer, { password, peerCaFile }: RunOptions): Promise<PeerAnswer> {
+function askPeer(peer: Peer, { password }: RunOptions): Promise<PeerAnswer> {
   const keywords = {
     host: peer.host,
     port: String(peer.port),
@@ -59,7 +61,7 @@ function askPeer(peer: Peer, { password, peerCaFile }: RunOptions): Promise<Peer
     dbname: 'postgres',
     password,
     // The certificates may not be valid yet. SCRAM gives a false server no password.
-    ...(peerCaFile === undefined ? {} : { require_auth: '!password,!md5' }),
+    require_auth: noPlainPassword,
   };
   const conninfo = formatConninfo(new Map(Object.entries({ ...keywords, hostaddr: '', sslmode: 'prefer' })));
   return withClient(conninfo, { applicationName: 'pgkeeper run', connectTimeoutMs }, async (client) => ({

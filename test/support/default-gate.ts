@@ -62,6 +62,7 @@ export function commitPastGate(server: Queryable, sql: string): Promise<void> {
 }
 
 /** The last line of `check` for a healthy cluster. Without a compiler, it warns of the missing gate. */
-export function healthySummary(installation: PostgresInstallation): RegExp {
-  return gateFolder(installation) === null ? /\b0 problems, 1 warning\b/ : /\b0 problems, 0 warnings\b/;
+export function healthySummary(installation: PostgresInstallation, otherWarnings = 0): RegExp {
+  const warnings = otherWarnings + (gateFolder(installation) === null ? 1 : 0);
+  return new RegExp(`\\b0 problems, ${warnings} warnings?\\b`);
 }

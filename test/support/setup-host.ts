@@ -64,8 +64,8 @@ export class SetupHost {
     return spawn(first, rest, { env: environment(extra), stdio });
   }
 
-  run(args: readonly string[], extra = {}): Promise<Outcome> {
-    const child = this.#spawn(args, ['ignore', 'pipe', 'pipe'], extra);
+  run(args: readonly string[], extra = {}, path = program): Promise<Outcome> {
+    const child = this.#spawn(args, ['ignore', 'pipe', 'pipe'], extra, path);
     const text = { out: '', err: '' };
     child.stdout?.on('data', (chunk) => (text.out += chunk));
     child.stderr?.on('data', (chunk) => (text.err += chunk));

@@ -97,6 +97,11 @@ const connectingWalReceiver: Probe = async ({ master, standby }) => {
   }
 };
 
+/** A distribution may give an older server a newer libpq, on which nothing relies. */
+const requireAuth: Probe = async ({ master }) =>
+  (await runAs(master, 'psql', '-Xwc', '', `${master.conninfo()} require_auth=none`)).ok &&
+  master.installation.major > 15;
+
 const md5LoginWarnings: Probe = async ({ master }) => {
   const path = join(master.dataDirectory, 'pg_hba.conf');
   await attempt(master, `set password_encryption = md5; create role by_md5 login password 'secret'`);
@@ -139,6 +144,7 @@ export const probes: Readonly<Partial<Record<keyof typeof since, Probe>>> = {
   decodingOnStandbys: hasFunction('pg_log_standby_snapshot'),
   setOptionOfMembership: hasColumn('pg_auth_members', 'set_option'),
   hbaRegularExpressions,
+  requireAuth,
   dumpsTableWithChildren: hasOption('pg_dump', '--table-and-children'),
   failoverSlots: hasColumn('pg_replication_slots', 'failover'),
   transactionTimeout: hasSetting('transaction_timeout'),

@@ -41,6 +41,14 @@ begin
     if there like '%sslnegotiation%' then
       there := pgkeeper.conninfo_override(there, 'sslnegotiation', 'postgres');
     end if;
+    -- This server runs, so its own address leads to nobody else. Its socket has no TLS, and may have other rules.
+    if there ~ 'channel_binding[ ='']+require' then
+      there := pgkeeper.conninfo_override(there, 'channel_binding', 'prefer');
+    end if;
+    if there like '%require_auth%' then
+      -- With an empty value, libpq accepts no method that asks for a password.
+      there := pgkeeper.conninfo_override(there, 'require_auth', '!sspi');
+    end if;
     there := pgkeeper.conninfo_override(there, 'dbname', current_database());
     continue when there is null;
     foreach host in array array[folder, coalesce(host(inet_server_addr()), '127.0.0.1')] loop

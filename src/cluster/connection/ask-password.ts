@@ -8,7 +8,7 @@ import { parseTarget, withClient } from '../../postgres/client/connect.js';
 import { NoPasswordError } from '../../postgres/client/failure.js';
 import { loadSettings } from '../../settings/load.js';
 import { promptForPassword } from '../../terminal/password-prompt.js';
-import { conninfoOf } from './connection-options.js';
+import { conninfoOf, givenConninfo } from './connection-options.js';
 import { splitHosts } from './session.js';
 import { loadRequestOf } from './settings-options.js';
 
@@ -34,7 +34,8 @@ async function promptIfNeeded(command: Command): Promise<string | null> {
 /** A command that reads the settings may find its server through them, or through the data directory. */
 export async function firstConninfo(command: Command): Promise<string> {
   const conninfo = conninfoOf(command.opts());
-  if (conninfo !== '' || !command.options.some(({ long }) => long === '--config')) return conninfo;
+  if (givenConninfo(command.opts()) !== '' || !command.options.some(({ long }) => long === '--config'))
+    return conninfo;
   return (await loadSettings({ ...loadRequestOf(command.opts()), timeoutMs: loginTestTimeoutMs }))
     .ownConninfo;
 }

@@ -10,7 +10,11 @@ import {
   parseConninfo,
   withKeywords,
 } from '../../core/formats/conninfo.js';
-import { typedConninfo, withoutService } from '../../postgres/client/connection-parameters.js';
+import {
+  guardedConninfo,
+  typedConninfo,
+  withoutService,
+} from '../../postgres/client/connection-parameters.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 
 export { conninfoProblem };
@@ -22,8 +26,13 @@ export interface ConnectionOptions {
   readonly dbname?: string;
 }
 
-/** Returns '' if no flag was given, which means libpq's defaults. */
+/** Returns '' for the default socket. */
 export function conninfoOf(options: ConnectionOptions): string {
+  return guardedConninfo(givenConninfo(options));
+}
+
+/** Returns '' if no flag was given, which means libpq's defaults. */
+export function givenConninfo(options: ConnectionOptions): string {
   return typedConninfo(joined(options));
 }
 

@@ -3,6 +3,7 @@
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { isSocketHost, listOf, replicationProblem } from '../../core/formats/conninfo-rules.js';
+import { isUnmetDemand } from '../../postgres/client/authentication.js';
 import { discardClient, openClient, parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { type Keywords, resolveKeywords } from '../../postgres/client/connection-parameters.js';
 import {
@@ -108,6 +109,7 @@ export function unreachable(
   dataDirectory: string | null = process.env['PGDATA'] || null,
 ): ConnectionFailure {
   const hint =
+    methodHint(failure) ??
     rootsHint(conninfo, failure, dataDirectory) ??
     privilegeHint(conninfo, failure) ??
     passwordHint(conninfo, failure) ??
@@ -117,6 +119,15 @@ export function unreachable(
     `cannot connect to ${describeTarget(conninfo)}: ${oneLine(failureText(failure))}`,
     hint?.split('\n') ?? [],
   );
+}
+
+function methodHint({ message }: Failure): string | null {
+  if (!isUnmetDemand(message)) return null;
+  const method = /asks for (password|md5) /.exec(message)?.[1];
+  const doubt = 'Make sure that this address still belongs to your server.';
+  return method === undefined
+    ? doubt
+    : `${doubt} If it asks for that method on purpose, add require_auth=${method} to the connection string, or set PGREQUIREAUTH=${method}.`;
 }
 
 function privilegeHint(conninfo: string, { kind, message }: Failure): string | null {

@@ -9,7 +9,7 @@ import {
   withoutFlag,
 } from '../../settings/settings.js';
 import type { SettingEntry } from '../../settings/sources.js';
-import { type ConnectionOptions, conninfoOf } from './connection-options.js';
+import { type ConnectionOptions, conninfoOf, givenConninfo } from './connection-options.js';
 
 export interface SettingsOptions extends ConnectionOptions {
   readonly config?: string;
@@ -54,8 +54,10 @@ function flagEntries(options: Readonly<Record<string, unknown>>): readonly Setti
 
 const loadTimeoutMs = 5000;
 
-export function loadRequestOf(options: SettingsOptions): LoadRequest {
-  const conninfo = conninfoOf(options);
+/** With `isOwnServer`, the flags are those of a worker, whose login must not change with an upgrade. */
+export function loadRequestOf(options: SettingsOptions, isOwnServer = false): LoadRequest {
+  const given = givenConninfo(options);
+  const conninfo = isOwnServer || given === '' ? given : conninfoOf(options);
   const connection: readonly SettingEntry[] =
     conninfo === ''
       ? []

@@ -1,7 +1,9 @@
 /** Asks the nodes that a take-over or a forced failover has removed. They may only have been cut off. */
+
 import type pg from 'pg';
 import { epochsOfLostNodes } from '../../core/election/repoint.js';
 import { formatHostPort, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { noPlainPassword } from '../../core/formats/login-demands.js';
 import type { RemovedAddress } from '../../core/model/removed-address.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry, type Voter } from '../../core/model/types.js';
@@ -33,7 +35,7 @@ export async function readFormerNodes(client: pg.Client, registry: Registry): Pr
     formatHostPort(conninfo),
   );
   // The address may belong to somebody else by now, who must not get the password or its MD5 hash.
-  const methods = keywordOf(master.conninfo, 'require_auth') || '!password,!md5';
+  const methods = keywordOf(master.conninfo, 'require_auth') || noPlainPassword;
   return (rows as { readonly node: RemovedAddress }[])
     .map(({ node: { name, host, hostaddr, port } }) => ({
       ...master,

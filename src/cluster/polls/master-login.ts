@@ -6,7 +6,11 @@
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
-import { resolveKeywords, withoutService } from '../../postgres/client/connection-parameters.js';
+import {
+  guardedConninfo,
+  resolveKeywords,
+  withoutService,
+} from '../../postgres/client/connection-parameters.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
 import { ConnectionFailure, connect, connectTimeoutMs, type Session } from '../connection/session.js';
 
@@ -27,10 +31,11 @@ export function ownConninfoAt(own: string, registered: string): string {
   });
   // An empty value hides the PG* variable of that keyword.
   const address = ['host', 'hostaddr', 'port'].map((keyword) => [keyword, keywordOf(theirs, keyword) ?? '']);
-  return withKeywords(withoutService(own), {
+  const there = withKeywords(withoutService(own), {
     ...Object.fromEntries([...verification, ...address]),
     target_session_attrs: 'any',
   });
+  return guardedConninfo(there);
 }
 
 /** From PostgreSQL 16 on, membership alone does not allow SET ROLE. */

@@ -74,7 +74,9 @@ export async function pollEach(conninfos: readonly string[], server: string): Pr
 
 /** The master's worker pauses the pools, so the master's settings count. An invalid setting is one failed result. */
 export async function pollPools(master: string): Promise<readonly PoolPoll[]> {
-  const consoles = consolesOf(await loadSettings(loadRequestOf(master === '' ? {} : { dbname: master })));
+  const consoles = consolesOf(
+    await loadSettings(loadRequestOf(master === '' ? {} : { dbname: master }, true)),
+  );
   return consoles.kind === 'problem'
     ? [{ ok: false, text: `pg_keeper.pgbouncer: ${consoles.message}` }]
     : pollEach(consoles.conninfos, master);

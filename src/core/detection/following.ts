@@ -5,6 +5,7 @@
  */
 
 import { keywordOf, parseConninfo, withKeywords } from '../formats/conninfo.js';
+import { withRegisteredDemands } from '../formats/login-demands.js';
 import { ballotTextOfDead } from '../history/ballot.js';
 import type { Observation, Voter } from '../model/types.js';
 import { replicationConninfo } from './replication-host.js';
@@ -26,7 +27,9 @@ export function followConninfo(
 ): string {
   const upstream = replicationConninfo(target);
   const address = addressOf(upstream);
-  const base = [present, targetsOwn].find(tellsAnything) ?? target.conninfo;
+  // This server's libpq may lack require_auth. withDemandsOf adds it where it is known.
+  const base =
+    [present, targetsOwn].find(tellsAnything) ?? withKeywords(target.conninfo, { require_auth: null });
   return withKeywords(base, {
     host: address?.host ?? '',
     port: String(address?.port ?? 5432),
@@ -56,6 +59,15 @@ function changedPassword(present: string, target: Voter): { readonly password?: 
 
 export function hasOldPassword({ primaryConninfo }: Observation, target: Voter): boolean {
   return changedPassword(primaryConninfo, target).password !== undefined;
+}
+
+/** `upstream` with what the registry demands of the server that `node` streams from. `seen` is a poll of that node. */
+export function withDemandsOf(upstream: string, node: Voter, target: Voter, seen: Observation): string {
+  return withRegisteredDemands(upstream, node.conninfo, target.conninfo, seen.knowsRequireAuth === true);
+}
+
+export function lacksDemands(seen: Observation, node: Voter, target: Voter): boolean {
+  return withDemandsOf(seen.primaryConninfo, node, target, seen) !== seen.primaryConninfo;
 }
 
 /** False for a conninfo that leads nowhere and names no user: libpq would fall back to the system user. */

@@ -36,6 +36,8 @@ export const since = {
   setOptionOfMembership: 16,
   /** pg_hba.conf takes regular expressions for databases and roles. */
   hbaRegularExpressions: 16,
+  /** libpq has the keyword require_auth. */
+  requireAuth: 16,
   /** pg_dump --table-and-children. */
   dumpsTableWithChildren: 16,
   /** pg_rewind knows the timeline of a promoted server that has not made a checkpoint yet. */

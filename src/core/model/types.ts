@@ -226,6 +226,8 @@ export interface Observation {
   /** A WAL receiver has been waiting for the address of its source, or for that server. */
   readonly receiverAwaits?: 'lookup' | 'login' | undefined;
   readonly primaryConninfo: string;
+  /** The server's libpq has that keyword. */
+  readonly knowsRequireAuth?: boolean;
   /** primary_slot_name; '' = none. */
   readonly slotName?: string;
   /**

@@ -8,10 +8,12 @@ import {
   followsNobody,
   hasOldPassword,
   isPointedAt,
+  lacksDemands,
   mustStopFirst,
   nowhereConninfo,
   stoppedConninfo,
   usesReplicationHost,
+  withDemandsOf,
 } from '../detection/following.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { hasOtherWal, walVerdict } from '../detection/wal-comparison.js';
@@ -76,6 +78,7 @@ export function reconcileStandby(k: Keeper, turn: Turn, link: Link): void {
     !isPointedAt(observation, self) ||
     !usesReplicationHost(observation, self) ||
     withRegisteredTls(k, observation.primaryConninfo, self) !== observation.primaryConninfo ||
+    lacksDemands(observation, voter, self) ||
     isPointedInVain(k, observation, self) ||
     goesByAnotherName(k, link, observation, self)
   ) {
@@ -212,11 +215,8 @@ function pointHere(
   // Wait until the standby has left R, as any member does that has not streamed for T.
   if (!isPointedAt(observation, self) && mayConfirmFalsely(k, voter.name)) return;
   const ballot = ballotText(registry.epoch, originsToKeep(observation));
-  const conninfo = withRegisteredTls(
-    k,
-    followConninfo(voter, observation.primaryConninfo, self, ballot, ours.primaryConninfo),
-    self,
-  );
+  const upstream = followConninfo(voter, observation.primaryConninfo, self, ballot, ours.primaryConninfo);
+  const conninfo = withRegisteredTls(k, withDemandsOf(upstream, voter, self, observation), self);
   const command: Command = { kind: 'follow', conninfo, slots: ours.slots ?? [] };
   const isToldAlready = isAskedAgain(link, command);
   if (change(k, turn, link, command) && !isToldAlready)

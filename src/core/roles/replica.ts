@@ -5,7 +5,14 @@
  * The worker changes its server only while it holds that server's vote (rule 3). A replica may have been a
  * voter a moment ago, or may be one again before this worker learns of it.
  */
-import { followConninfo, hasOldPassword, isPointedAt, usesReplicationHost } from '../detection/following.js';
+import {
+  followConninfo,
+  hasOldPassword,
+  isPointedAt,
+  lacksDemands,
+  usesReplicationHost,
+  withDemandsOf,
+} from '../detection/following.js';
 import { watchVoters } from '../detection/polling.js';
 import { streamsFrom } from '../detection/suspicion.js';
 import { ballotText } from '../history/ballot.js';
@@ -86,7 +93,10 @@ function follow(k: Keeper, turn: Turn, seen: Seen): boolean {
   const server = serverNamed(k, source.voter);
   if (server === undefined) return false;
   const isCurrent = isPointedAt(ours, server) && usesReplicationHost(ours, server);
-  if (!isOther && (!isCurrent || hasOldPassword(ours, server))) return point(k, turn, seen, source);
+  const self = serverNamed(k, k.settings.name);
+  const hasOldLogin =
+    hasOldPassword(ours, server) || (self !== undefined && lacksDemands(ours, self, server));
+  if (!isOther && (!isCurrent || hasOldLogin)) return point(k, turn, seen, source);
   const moves = role.replayedTo !== null && ours.replayed > role.replayedTo;
   role.replayedTo = ours.replayed;
   const lacksPromotion = ours.registry?.promotionId !== theirs.registry?.promotionId;
@@ -122,13 +132,14 @@ function point(k: Keeper, turn: Turn, { role, ours }: Seen, source: Link): true 
   if (self === undefined || target === undefined) return true;
   if (!due(k, turn, role.leftAt + pointAgainMs) || !mayLeave(k, turn)) return true;
   const ballot = ballotText(Math.max(k.registry?.epoch ?? 0, ours.ballot));
-  const conninfo = followConninfo(
+  const upstream = followConninfo(
     self,
     ours.primaryConninfo,
     target,
     ballot,
     source.observation?.primaryConninfo,
   );
+  const conninfo = withDemandsOf(upstream, self, target, ours);
   if (!send(k, turn, own, { kind: 'follow', conninfo, slots: source.observation?.slots ?? [] })) return true;
   if (role.pointedTo !== source.voter) note(k, turn, 'replica-follows', { source: source.voter });
   Object.assign(role, { pointedTo: source.voter, leftAt: k.now, stuckSince: null });

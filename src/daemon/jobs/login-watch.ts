@@ -7,6 +7,7 @@
 import { failureText } from '../../cluster/connection/failure-text.js';
 import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import { addressOf } from '../../core/detection/suspicion.js';
+import { pauseOf } from '../../core/model/plan.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
@@ -25,6 +26,7 @@ import {
 import { type FailureKind, isSilence } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { findSlowLookup, type SlowLookup } from '../../postgres/client/name-lookup.js';
+import { digestOf } from '../../postgres/reports/login-proofs.js';
 import type { LostSocket } from '../../postgres/reports/lost-socket.js';
 import {
   type LoginFailure,
@@ -39,6 +41,7 @@ import { postmasterEnvironment } from '../../process/postmaster.js';
 import { oneLine } from '../../text/one-line.js';
 import { parseState } from '../../text/worker-state.js';
 import { type Attempt, type Login, LoginProbe, serversFor } from './login-probe.js';
+import { mayBeStrengthened, protectLogins } from './login-protection.js';
 import { unfitVoters } from './readiness/unfit-voters.js';
 import type { Next } from './scheduler.js';
 
@@ -106,6 +109,9 @@ export class LoginWatch {
   readonly #announced = new Map<string, { readonly date: EndDate; readonly stage: number }>();
   /** When all logins are tried next, by the monotonic clock. */
   #allAt = 0;
+  #digest = '';
+  /** Until then, the master does not wait a minute for the other workers' trials. */
+  #hurryUntil = 0;
   #slowLookup: SlowLookup | undefined;
   #lostSocket: LostSocket | undefined;
   #hasEnded = false;
@@ -127,6 +133,7 @@ export class LoginWatch {
   /** Brings the next trial forward. */
   soon(): void {
     const at = performance.now() + soonMs;
+    this.#hurryUntil = at + 3 * loginRetryMs;
     if (at >= this.#allAt) return;
     this.#allAt = at;
     this.#options.wake(soonMs);
@@ -154,11 +161,31 @@ export class LoginWatch {
     });
     if (!this.#hasEnded) await this.#report(registry, attempts, only);
     void this.#reportLookups(registry);
+    if (only === null) await this.#protect(registry);
     // Logins begin to fail at an end date.
     for (const { at } of this.#endDates)
       if (at > Date.now()) this.#allAt = Math.min(this.#allAt, performance.now() + at - Date.now() + 1000);
     const retryMs = this.#urgentServers(registry).size > 0 ? loginRetryMs : everyMs;
     return Math.max(1000, Math.min(retryMs, this.#allAt - performance.now()));
+  }
+
+  /** New or changed conninfos may lack the demands that keep the password from a false server. */
+  onNewRegistry(registry: Registry): void {
+    const digest = digestOf(registry);
+    if (digest === this.#digest) return;
+    this.#digest = digest;
+    const hasNoPassword = /^[?-]*n[n?-]*$/.test(this.#trial.proofs?.proofs ?? '');
+    if (!hasNoPassword && mayBeStrengthened(registry)) this.soon();
+  }
+
+  async #protect(registry: Registry): Promise<void> {
+    const { nodeName, ownConninfo, view } = this.#options;
+    const { proofs } = this.#trial;
+    if (proofs === undefined || this.#hasEnded || pauseOf(registry) !== null) return;
+    const isMaster = registry.master === nodeName && view().server?.inRecovery === false;
+    const waits = isMaster && (await protectLogins(registry, proofs, ownConninfo).catch(() => true));
+    if (waits && performance.now() < this.#hurryUntil)
+      this.#allAt = Math.min(this.#allAt, performance.now() + loginRetryMs);
   }
 
   /** It needs no login, so it can run far more often than the trial. */
@@ -226,6 +253,7 @@ export class LoginWatch {
       restore: this.#options.restore?.(),
       slowLookup: this.#slowLookup,
       lostSocket: this.#lostSocket,
+      loginProofs: this.#trial.proofs,
       formerMaster: this.#options.formerMaster?.(),
       ...readiness(),
       ...this.#options.warnings?.(),

@@ -51,7 +51,27 @@ function methodOf(code: number, mechanisms: readonly string[]): string {
     : new UnsupportedMethodError(name);
 }
 
+/** How the server has let a client in. */
+export interface LoginMethod {
+  /** As require_auth names it. */
+  readonly method: string;
+  readonly offersBinding: boolean;
+}
+
+const howToProceed = 'no password was sent; if the server is yours, see docs/password-safety.md';
+
+/** The server may be another one than the conninfo means. */
+class UnprovenServerError extends ConnectionError {
+  constructor(reason: string) {
+    super('auth', `${reason}; ${howToProceed}`);
+  }
+}
+
+export const isUnmetDemand = (message: string): boolean => message.includes(howToProceed);
+
 export class Authentication {
+  /** Null until the server has asked. */
+  login: LoginMethod | null = null;
   readonly #keywords: Keywords;
   #last: number | null = null;
 
@@ -68,23 +88,24 @@ export class Authentication {
     const code = body.readInt32BE(0);
     if (this.#last === null) {
       const mechanisms = code === request.sasl ? body.toString('latin1', 4).split('\0') : [];
-      this.#judge(methodOf(code, mechanisms), isEncrypted, mechanisms.includes('SCRAM-SHA-256-PLUS'));
+      const offersBinding = isEncrypted && mechanisms.includes('SCRAM-SHA-256-PLUS');
+      this.login = { method: methodOf(code, mechanisms), offersBinding };
+      this.#judge(this.login, isEncrypted);
     } else if (code !== successors[this.#last])
       throw protocolError(`authentication request ${code} out of order`);
     this.#last = code;
   }
 
-  #judge(method: string, isEncrypted: boolean, offersBinding: boolean): void {
+  #judge({ method, offersBinding }: LoginMethod, isEncrypted: boolean): void {
     const asked = method === 'none' ? 'asks for no authentication' : `asks for ${method} authentication`;
     const required = this.#keywords.get('require_auth');
     if (!permittedMethods(required).includes(method))
-      throw new ConnectionError('auth', `require_auth=${required} is not met: the server ${asked}`);
-    if (this.#keywords.get('channel_binding') !== 'require' || (isEncrypted && offersBinding)) return;
+      throw new UnprovenServerError(`require_auth=${required} is not met: the server ${asked}`);
+    if (this.#keywords.get('channel_binding') !== 'require' || offersBinding) return;
     const reason = isEncrypted
       ? `the server ${asked}, and offers no channel binding`
       : 'the connection has no TLS';
-    throw new ConnectionError(
-      'auth',
+    throw new UnprovenServerError(
       `channel_binding=require is not met: ${reason}; it needs TLS and scram-sha-256 in pg_hba.conf`,
     );
   }

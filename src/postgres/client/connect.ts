@@ -7,6 +7,7 @@ import type { X509Certificate } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import pg from 'pg';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
+import type { LoginMethod } from './authentication.js';
 import { type Keywords, passwordIn, resolveKeywords, targetIn } from './connection-parameters.js';
 import { ConnectionError, classifyFailure, isSilence, NoPasswordError, sqlStateOf } from './failure.js';
 import { awaitAddress, isName } from './name-lookup.js';
@@ -67,6 +68,12 @@ export function parseTarget(conninfo: string): Target {
  */
 const maxScramIterations = 2_000_000;
 
+/** Some certificates cannot be bound. So a conninfo that asks for no protection is not failed by an attempt. */
+function triesBinding(keywords: Keywords): boolean {
+  const mode = keywords.get('channel_binding');
+  return mode === 'require' || (mode !== 'disable' && keywords.has('require_auth'));
+}
+
 function configFor(
   conninfo: string,
   keywords: Keywords,
@@ -108,7 +115,7 @@ function configFor(
     // The stream does the TLS. Without these two, `pg` would read PGSSLMODE and PGSSLNEGOTIATION.
     ssl: false,
     sslnegotiation: 'postgres' as const,
-    enableChannelBinding: keywords.get('channel_binding') === 'require',
+    enableChannelBinding: encryption !== 'none' && triesBinding(keywords),
     scramMaxIterations: maxScramIterations,
     pipeline: options.pipeline === true,
     // `pg` takes PGOPTIONS in place of an empty value.
@@ -124,6 +131,10 @@ function streamOf(client: pg.Client): Duplex {
 
 export function serverCertificatesOf(client: pg.Client): readonly X509Certificate[] {
   return (streamOf(client) as unknown as ServerStream).serverCertificates();
+}
+
+export function loginMethodOf(client: pg.Client): LoginMethod | null {
+  return (streamOf(client) as unknown as ServerStream).login;
 }
 
 /** Closes the socket at once, without waiting for the other side, which may be hung. */

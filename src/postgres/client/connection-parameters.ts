@@ -2,10 +2,17 @@
  * What a conninfo means to libpq: its own keywords, then those of its service, then the PG* variables, then
  * the defaults. A keyword with an empty value counts as given and hides the later sources, as in libpq.
  */
+
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
 import { conninfoProblem, formatConninfo, parseConninfo, withKeywords } from '../../core/formats/conninfo.js';
-import { type KeywordsProblem, keywordsProblem, listOf } from '../../core/formats/conninfo-rules.js';
+import {
+  isSocketHost,
+  type KeywordsProblem,
+  keywordsProblem,
+  listOf,
+} from '../../core/formats/conninfo-rules.js';
+import { noPlainPassword } from '../../core/formats/login-demands.js';
 import { ConninfoError } from './failure.js';
 import { defaultPort, defaultSocketFolder, type Target } from './node-address.js';
 import { passwordFromFile } from './passfile.js';
@@ -156,4 +163,20 @@ export function typedConninfo(conninfo: string): string {
     return value && !own.has(keyword) ? [[keyword, value] as const] : [];
   });
   return added.length === 0 ? conninfo : withKeywords(conninfo, Object.fromEntries(added));
+}
+
+/**
+ * For an address that the registry does not vouch for: the password goes there neither in clear text nor as MD5, unless
+ * the user has named the methods, or a certificate proves the server. An invalid conninfo is left to its first use.
+ */
+export function guardedConninfo(conninfo: string): string {
+  try {
+    const found = resolveKeywords(conninfo);
+    const isLocal =
+      !found.get('hostaddr') && listOf(found, 'host').every((host) => host === '' || isSocketHost(host));
+    if (isLocal || found.has('require_auth') || found.get('sslmode')?.startsWith('verify-')) return conninfo;
+    return withKeywords(conninfo, { require_auth: noPlainPassword });
+  } catch {
+    return conninfo;
+  }
 }

@@ -10,7 +10,7 @@ import { type NetConnectOpts, Socket } from 'node:net';
 import { connect as connectTls, type PeerCertificate, TLSSocket } from 'node:tls';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { messageOf } from '../../text/error-text.js';
-import { Authentication } from './authentication.js';
+import { Authentication, type LoginMethod } from './authentication.js';
 import type { Keywords } from './connection-parameters.js';
 import { ConnectionError, forkError, protocolError } from './failure.js';
 import { forkFailure, headerBytes, MessageReader } from './message-reader.js';
@@ -183,6 +183,10 @@ export class ServerStream extends EventEmitter {
       if (error !== undefined) this.#guarded(() => this.emit('error', error));
       this.#guarded(() => this.emit('close'));
     });
+  }
+
+  get login(): LoginMethod | null {
+    return this.#authentication.login;
   }
 
   get writable(): boolean {

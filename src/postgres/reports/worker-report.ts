@@ -14,6 +14,7 @@ import type { SlowLookup } from '../client/name-lookup.js';
 import { isWorkerSql } from '../client/worker-role.js';
 import type { ArchiveReport } from './archive-report.js';
 import type { BackupReport } from './backup-report.js';
+import type { LoginProofs } from './login-proofs.js';
 import type { LostSocket } from './lost-socket.js';
 import type { LowDisk } from './low-disk.js';
 import type { RestoreAlert, RestoreReport, TestSummary } from './restore-report.js';
@@ -120,6 +121,8 @@ export interface WorkerReport {
   readonly restore?: RestoreReport | undefined;
   /** Only a master has it. */
   readonly archive?: ArchiveReport | undefined;
+  /** Undefined if the worker is older than 0.10.0, or has not tried all its logins yet. */
+  readonly loginProofs?: LoginProofs | undefined;
   readonly failures: readonly LoginFailure[];
   /** Only those that are near. */
   readonly endDates: readonly EndDate[];
@@ -188,6 +191,7 @@ type Entry =
   | readonly ['proxy', string, ...string[]]
   | readonly ['heard', boolean, string]
   | readonly ['unreached', string, UnreachedNode['cause'], string]
+  | readonly ['proofs', string, string]
   | readonly ['listener', string];
 
 /** The lengths that the texts of warnings are cut to, until all entries fit. */
@@ -236,6 +240,8 @@ function mainEntries(report: WorkerReport): readonly Entry[] {
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   for (const { node, cause, proxies } of unreached)
     entries.push(['unreached', node, cause, shortened(proxies, maxErrorCharacters)]);
+  if (report.loginProofs !== undefined)
+    entries.push(['proofs', report.loginProofs.digest, report.loginProofs.proofs]);
   if (report.restore !== undefined) entries.push(...restoreEntries(report.restore));
   return entries;
 }
@@ -318,6 +324,7 @@ type SingleKey =
   | 'heardProxies'
   | 'slowLookup'
   | 'lostSocket'
+  | 'loginProofs'
   | 'archive'
   | 'formerMaster';
 
@@ -397,6 +404,7 @@ export function parseWorkerReport(comment: string | null): WorkerReport {
         errors.heardProxies = { isComplete: entry[1], ids: entry[2].split(' ').filter((id) => id !== '') };
       else if (entry[0] === 'unreached')
         unreached.push({ node: oneLine(entry[1]), cause: entry[2], proxies: oneLine(entry[3]) });
+      else if (entry[0] === 'proofs') errors.loginProofs = { digest: entry[1], proofs: entry[2] };
       else if (entry[0] === 'listener') errors.listenerError = oneLine(entry[1]);
     }
     return {

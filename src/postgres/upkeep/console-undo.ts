@@ -30,7 +30,7 @@ export class ConsoleUndo {
   constructor(options: ConsoleUndoOptions) {
     const { login, name, binDirectory, onFailure } = options;
     this.#options = options;
-    const conninfo = withKeywords(login, { password: null, application_name: name });
+    const conninfo = withKeywords(login, { password: null, require_auth: null, application_name: name });
     const commands = options.commands.flatMap((command) => ['-c', command]);
     const { PGOPTIONS: _refusedByPgBouncer, PATH = '', ...inherited } = process.env;
     // In a group of its own, it does not get a signal that is meant for the worker's group.
@@ -40,6 +40,8 @@ export class ConsoleUndo {
         // The server's user chooses that folder, so root runs nothing from it.
         PATH: binDirectory === null || process.getuid?.() === 0 ? PATH : binDirectory + delimiter + PATH,
         PGPASSWORD: keywordOf(login, 'password'),
+        // An older libpq refuses the keyword, but ignores the variable.
+        PGREQUIREAUTH: keywordOf(login, 'require_auth'),
         PGCONNECT_TIMEOUT: '10',
       },
       stdio: ['pipe', 'ignore', 'pipe'],

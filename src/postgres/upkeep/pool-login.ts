@@ -4,11 +4,13 @@
  *
  * The objects have a schema of their own, because a superuser must own them. The registry's owner may be any role.
  */
+
 import type pg from 'pg';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../client/connect.js';
 import { hideSecretsSql } from '../client/hide-secrets.js';
 import { isVerifierOf, scramVerifier } from '../client/new-password.js';
+import { learnPoolMethods, withPoolMethods } from './pool-methods.js';
 
 /** Also the name of the schema. */
 export const poolRole = 'pgkeeper_pool';
@@ -84,6 +86,7 @@ export async function installPoolLogin(client: pg.Client, password: string): Pro
 
 /** Undefined if the objects are not installed. Null if this role may not read the password. */
 export async function readPoolPassword(client: pg.Client): Promise<string | null | undefined> {
+  await learnPoolMethods(client, answerMs);
   // Another role could make a function of that name, which would then run with the caller's rights.
   const isInstalledSql = `select from pg_proc p join pg_namespace n on n.oid = p.pronamespace join pg_roles r on r.oid = n.nspowner
     where n.nspname = '${poolRole}' and p.proname = 'password' and r.rolsuper and to_regrole('${poolRole}') is not null`;
@@ -123,7 +126,9 @@ export function isOwnPool(conninfo: string): boolean {
 }
 
 export function withPoolPassword(conninfo: string, password: string | null): string {
-  return password !== null && isOwnPool(conninfo) ? withKeywords(conninfo, { password }) : conninfo;
+  return password !== null && isOwnPool(conninfo)
+    ? withKeywords(withPoolMethods(conninfo), { password })
+    : conninfo;
 }
 
 /** The entry of pg_keeper.pgbouncer for a pool of `pgkeeper run-pool`. */

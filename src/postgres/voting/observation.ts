@@ -2,7 +2,7 @@
 
 import { withReplicationHosts } from '../../core/detection/replication-host.js';
 import { parseLsn } from '../../core/formats/lsn.js';
-import { bufferPinWaitsSql } from '../../core/formats/postgres-versions.js';
+import { bufferPinWaitsSql, serverMajorSql, since } from '../../core/formats/postgres-versions.js';
 import { isArchiveGuardedSql, readsArchiveSql } from '../../core/formats/restore-command.js';
 import { cutMark } from '../../core/formats/worker-names.js';
 import { parseBallotEpoch } from '../../core/history/ballot.js';
@@ -157,6 +157,7 @@ select set_config('application_name', $1, false),
   current_setting('pg_keeper.gate_state', true) as gate_state, current_setting('pg_keeper.gate_run', true) as gate_run,
   case when ${hasPermitsSql} then current_setting('pg_keeper.permit_state', true)::json end as permit,
   current_setting('primary_conninfo') as primary_conninfo, current_setting('primary_slot_name') as slot_name,
+  ${serverMajorSql} >= ${since.requireAuth} as knows_require_auth,
   current_setting('synchronous_standby_names') as names,
   case when not r.recovering and current_setting('synchronous_standby_names') = ''
     ${withRegistry ? 'and exists (select from pgkeeper.cluster_state where sync_wished > 0)' : ''}
@@ -210,6 +211,7 @@ export interface ObservationRow {
   } | null;
   readonly receiver_awaits: Observation['receiverAwaits'] | null;
   readonly primary_conninfo: string;
+  readonly knows_require_auth?: boolean;
   readonly slot_name: string;
   readonly names: string;
   readonly fenced: boolean;
@@ -326,6 +328,7 @@ export function observationOf(row: ObservationRow): Observation {
           },
     ...(receiver === null && row.receiver_awaits ? { receiverAwaits: row.receiver_awaits } : {}),
     primaryConninfo: row.primary_conninfo,
+    ...(row.knows_require_auth ? { knowsRequireAuth: true } : {}),
     slotName: row.slot_name,
     ballot: parseBallotEpoch(row.primary_conninfo),
     address: '',

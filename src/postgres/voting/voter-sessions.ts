@@ -9,6 +9,7 @@ import type { Command, NoticeCheck, WitnessKey } from '../../core/model/effects.
 import type { Answer } from '../../core/model/events.js';
 import { type LinkFailure, leaseMarginMs, type Observation } from '../../core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../ports.js';
+import { isUnmetDemand } from '../client/authentication.js';
 import { discardClient, openClient, queryWithTimeout } from '../client/connect.js';
 import { ConnectionError, classifyFailure } from '../client/failure.js';
 import { onTimeout } from '../client/timeout.js';
@@ -260,7 +261,12 @@ export class PostgresVoterSessions implements VoterSessions {
     if (this.#sessions.get(session.voter) === session) this.#sessions.delete(session.voter);
     session.recovery?.cancel();
     if (session.client !== null) discardClient(session.client);
-    this.#emit({ kind: 'session-lost', voter: session.voter, attempt: session.attempt, ...failureOf(error) });
+    this.#emit({
+      kind: 'session-lost',
+      voter: session.voter,
+      attempt: session.attempt,
+      ...failureOf(error, session.voter === this.#options.nodeName),
+    });
   }
 
   async end(): Promise<void> {
@@ -295,11 +301,15 @@ async function runHeeding(
   return { answer, underNotice: isFound && (noticeCheck === 'ask' || !(await endNotices(session))) };
 }
 
-function failureOf(error: unknown): { failure: LinkFailure; detail: string; isUnaccepted?: true } {
+function failureOf(
+  error: unknown,
+  isLocal: boolean,
+): { failure: LinkFailure; detail: string; isUnaccepted?: true } {
   if (error instanceof CommandError) return { failure: error.kind, detail: error.message };
   const { kind, message, stage } = classifyFailure(error);
   return {
-    failure: linkFailureOf(kind),
+    // A server that has not proved itself may be another one, which must not pass for a living master.
+    failure: !isLocal && isUnmetDemand(message) ? 'unreachable' : linkFailureOf(kind),
     detail: message,
     ...(stage === 'connect' && { isUnaccepted: true }),
   };

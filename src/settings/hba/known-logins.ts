@@ -3,7 +3,7 @@ import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
-import { isSocketHost } from '../../core/formats/conninfo-rules.js';
+import { isSocketHost, permittedMethods } from '../../core/formats/conninfo-rules.js';
 import type { ConnectedClient, HbaServer } from '../../postgres/registry/hba.js';
 import { isOwnPool, poolRole } from '../../postgres/upkeep/pool-login.js';
 import { isLoopback, parseAddress, parseNetwork } from './addresses.js';
@@ -56,11 +56,14 @@ export async function clusterLogins(server: HbaServer, nodeName: string): Promis
     { user, database, address, hasTls },
     ...[...streamers].map((one) => ({ user: one, database: null, address, hasTls })),
   ]);
-  const insists =
-    keywordOf(conninfo, 'require_auth') !== undefined || keywordOf(conninfo, 'channel_binding') === 'require';
+  const methods =
+    keywordOf(conninfo, 'channel_binding') === 'require'
+      ? ['scram-sha-256']
+      : permittedMethods(keywordOf(conninfo, 'require_auth'));
   return [...connected, ...expected].map((client) => ({
     ...loginOf(client),
-    refusesTrust: insists || (client.database !== null && !server.linksWithoutPassword),
+    refusesTrust: !methods.includes('none') || (client.database !== null && !server.linksWithoutPassword),
+    refusesClearText: client.address !== null && !methods.includes('password'),
   }));
 }
 

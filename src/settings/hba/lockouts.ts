@@ -14,6 +14,7 @@ export interface KnownLogin extends Login {
   readonly address: string | null;
   /** The client insists that the server asks for its password. */
   readonly refusesTrust: boolean;
+  readonly refusesClearText?: boolean;
 }
 
 export function loginText({ user, database, address, transport }: KnownLogin): string {
@@ -41,7 +42,8 @@ export function lockoutOf(
     working.some(
       (one) =>
         acceptsSameCredentials(one, rule) &&
-        !(login.refusesTrust && rule?.method === 'trust' && one.method !== 'trust'),
+        !(login.refusesTrust && rule?.method === 'trust' && one.method !== 'trust') &&
+        !(login.refusesClearText && rule?.method === 'password' && one.method !== 'password'),
     );
   const blocking = next.find((rule) => !passes(rule));
   if (blocking === undefined) return null;

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import pg from 'pg';
 import type { Session } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { withoutDemand } from '../../core/formats/login-demands.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { hideSecretsSql } from '../../postgres/client/hide-secrets.js';
@@ -226,7 +227,7 @@ function registrySteps(ready: PreparedInit, options: InitOptions): readonly Step
     },
     ...workerSteps(server),
     {
-      text: `register ${name} as the master, at ${withKeywords(conninfo, { passfile: null })}`,
+      text: `register ${name} as the master, at ${withKeywords(withoutDemand(conninfo), { passfile: null })}`,
       run: inSql((session) => register(session, options, conninfo)),
     },
     ...replicationHostSteps(options, (work) => inSql(work)()),

@@ -1,9 +1,11 @@
 /** The commands that `init` prints for the other hosts. */
+
 import { statSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { userInfo } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { withoutDemand } from '../../core/formats/login-demands.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { shortHostName } from '../host/default-name.js';
@@ -54,7 +56,14 @@ export function joinCommands(
     (patroniFile === undefined && debianFolder.test(resolve(options.dataDirectory)));
   const joinAs = ({ name, zone }: OldNode): string =>
     line(
-      ...['pgkeeper', 'join', '--from', withKeywords(conninfo, { passfile: null }), '--password-file', file],
+      ...[
+        'pgkeeper',
+        'join',
+        '--from',
+        withKeywords(withoutDemand(conninfo), { passfile: null }),
+        '--password-file',
+        file,
+      ],
       ...(patroniFile === undefined
         ? ['-D', resolve(options.dataDirectory), '--name', name]
         : ['--from-patroni', patroniFile]),
@@ -106,7 +115,7 @@ function shortAddress(conninfo: string): string {
   const [host = '', port = defaultPort, dbname = 'postgres'] = ['host', 'port', 'dbname'].map((keyword) =>
     keywordOf(conninfo, keyword),
   );
-  if (dbname !== 'postgres') return withKeywords(conninfo, { passfile: null, user: null });
+  if (dbname !== 'postgres') return withKeywords(withoutDemand(conninfo), { passfile: null, user: null });
   return `${isIPv6(host) ? `[${host}]` : host}${port === defaultPort ? '' : `:${port}`}`;
 }
 

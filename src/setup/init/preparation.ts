@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
+import { demands, withDemand } from '../../core/formats/login-demands.js';
 import { isKnownMajor } from '../../core/formats/postgres-versions.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
@@ -141,14 +142,17 @@ export function settingsOfFlags(options: InitOptions): SettingValues {
   };
 }
 
-/** How the other nodes reach the first one. */
+/** How the other nodes reach the first one. The role's password and rules are ours, so the server can meet the demand. */
 export function firstConninfo(
   place: { readonly host: string; readonly port: number; readonly dbname: string; readonly passfile: string },
   hasTls: boolean,
 ): string {
   const { host, port, dbname, passfile } = place;
   const keywords = { host, port: String(port), dbname, user: workerRole, passfile };
-  return formatConninfo(new Map(Object.entries({ ...keywords, ...(hasTls ? { sslmode: 'require' } : {}) })));
+  const conninfo = formatConninfo(
+    new Map(Object.entries({ ...keywords, ...(hasTls ? { sslmode: 'require' } : {}) })),
+  );
+  return withDemand(conninfo, hasTls ? demands.binding : demands.scram);
 }
 
 export async function refuseUsedPort(listenAddresses: string, port: number): Promise<void> {

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { forLibpqOf } from '../../core/formats/login-demands.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { contentHere, namedBy } from '../../process/authentication-files.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
@@ -125,7 +126,11 @@ export function dropMissingIncludes(
   editFile(file, (text) => text.split('\n').map(checked).join('\n'));
 }
 
-function pointAtMaster({ source, target, replica }: PreparedJoin, name: string, folder: string): void {
+function pointAtMaster(
+  { source, origin, target, replica }: PreparedJoin,
+  name: string,
+  folder: string,
+): void {
   // A standby that cascaded has a slot only on its former upstream server.
   const slot = lastValue(target.entries, 'primary_slot_name') ?? '';
   const hasForeignSlot = slot !== '' && (replica !== null || !source.slots.includes(slot));
@@ -134,7 +139,7 @@ function pointAtMaster({ source, target, replica }: PreparedJoin, name: string, 
     application_name: name,
   });
   changeConfiguration(join(folder, 'postgresql.auto.conf'), {
-    primary_conninfo: upstream,
+    primary_conninfo: forLibpqOf(origin.major, upstream),
     ...(hasForeignSlot ? { primary_slot_name: '' } : {}),
   });
 }

@@ -2,6 +2,7 @@
  * `pgkeeper join` on a host with a node of the cluster whose backup has become the cluster to join.
  * Both clusters have one system identifier, so that node looks like a standby to adopt.
  */
+import { isSameLogin } from '../../core/formats/login-demands.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { isAncestorOf } from '../../process/copy/ancestor.js';
 import { knownNodes } from '../../process/known-nodes.js';
@@ -17,7 +18,9 @@ function nameInOtherCluster({ dataDirectory, entries }: CloneTarget, source: Joi
   const name = lastValue(entries, 'pg_keeper.node_name') ?? '';
   const [known, members] = [knownNodes(dataDirectory), [...source.nodes, ...source.replicas]];
   // A conninfo also names the password file, which is new after a restore.
-  const isShared = known.some(({ conninfo }) => members.some((member) => member.conninfo === conninfo));
+  const isShared = known.some(({ conninfo }) =>
+    members.some((member) => isSameLogin(member.conninfo, conninfo)),
+  );
   // A copy has the file of its backup until its worker runs.
   return name === '' || known.length === 0 || isShared || isJoining(dataDirectory, name) ? null : name;
 }

@@ -153,7 +153,9 @@ async function certificatesByHost(node: NewNode): Promise<Protection | null> {
 async function tls(node: NewNode): Promise<Protection> {
   const { source, owner, given } = node;
   const master = lastValues(source.settings);
-  const isRequired = /^(require|verify)/.test(keywordOf(source.master.conninfo, 'sslmode') ?? '');
+  const isRequired = ['sslmode', 'channel_binding'].some((keyword) =>
+    /^(require|verify)/.test(keywordOf(source.master.conninfo, keyword) ?? ''),
+  );
   const isOn = parseBoolean(given['ssl'] ?? master['ssl'] ?? (isRequired ? 'on' : 'off')) === true;
   if (!isOn && isRequired && 'ssl' in given)
     throw refused('the nodes connect with TLS', ['Leave out --set ssl=off.']);

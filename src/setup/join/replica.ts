@@ -8,6 +8,7 @@ import { printZones, setZone } from '../../cluster/requests/zones.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { addressOf } from '../../core/detection/suspicion.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { forLibpqOf } from '../../core/formats/login-demands.js';
 import { isManagedSlot } from '../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../core/formats/standby-names.js';
 import { pollUntil } from '../../poll-until.js';
@@ -20,7 +21,7 @@ import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/e
 import { formatDuration, parseDuration } from '../../text/duration.js';
 import type { Step } from '../host/plan.js';
 import { workerSteps } from '../node/node-steps.js';
-import { identify } from '../standby/source.js';
+import { type CloneSource, identify } from '../standby/source.js';
 import { readReplayProgress } from '../standby/streaming.js';
 import type { CloneTarget } from '../standby/target.js';
 import { collationSteps, type Joining } from './collations.js';
@@ -122,7 +123,11 @@ function upstreamOf({ name, upstream }: JoinOptions, source: JoinSource): Replic
  * The delay begins last. Until then the server catches up, replays its own registration and changes its
  * upstream server. With a delay, each of these would take that long.
  */
-export function replicaSteps(joining: Joining, options: JoinOptions, plan: ReplicaPlan): readonly Step[] {
+export function replicaSteps(
+  joining: Joining & { readonly origin: CloneSource },
+  options: JoinOptions,
+  plan: ReplicaPlan,
+): readonly Step[] {
   const { name, zone } = options;
   const { source, server, conninfo } = joining;
   const { upstream, delay, isDelayedAlready } = plan;
@@ -148,7 +153,9 @@ export function replicaSteps(joining: Joining, options: JoinOptions, plan: Repli
     text: `stream from ${from.name}`,
     run: async () => {
       await change({
-        primary_conninfo: withKeywords(from.conninfo, { application_name: name }),
+        primary_conninfo: withKeywords(forLibpqOf(joining.origin.major, from.conninfo), {
+          application_name: name,
+        }),
       });
       const { host = '', port = 0 } = addressOf(from.conninfo) ?? {};
       await until(streamsFromSql, [host, String(port)], `does not stream from ${from.name}`);

@@ -7,8 +7,14 @@ import { leadsHere } from '../../cluster/connection/this-host.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isLoopback, isSocketHost } from '../../core/formats/conninfo-rules.js';
+import { isUnmetDemand } from '../../postgres/client/authentication.js';
 import { parseTarget } from '../../postgres/client/connect.js';
-import { passwordIn, resolveKeywords, typedConninfo } from '../../postgres/client/connection-parameters.js';
+import {
+  guardedConninfo,
+  passwordIn,
+  resolveKeywords,
+  typedConninfo,
+} from '../../postgres/client/connection-parameters.js';
 import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
@@ -93,7 +99,9 @@ const isRefusedLogin = (error: unknown): error is ConnectionFailure =>
 
 /** A login is tried with and without TLS, and the rules usually admit only one of both. */
 const isWrongPassword = (error: unknown): boolean =>
-  isRefusedLogin(error) && error.message.split('; other attempt: ').some((one) => !/pg_hba/.test(one));
+  isRefusedLogin(error) &&
+  !isUnmetDemand(error.message) &&
+  error.message.split('; other attempt: ').some((one) => !/pg_hba/.test(one));
 
 async function isOwnHost(conninfo: string): Promise<boolean> {
   const { host } = parseTarget(conninfo);
@@ -111,7 +119,7 @@ async function logInAtPrompt(from: string, user: string): Promise<Session> {
 
 /** `stored` is the password that an earlier run left on this host. It may be that of a former cluster. */
 async function logIn(options: JoinOptions, stored: string | undefined): Promise<Session> {
-  const from = sourceConninfo(options.from);
+  const from = guardedConninfo(sourceConninfo(options.from));
   const { user } = parseTarget(from);
   try {
     if (options.password === true && options.passwordFile === undefined)
@@ -127,7 +135,7 @@ async function logIn(options: JoinOptions, stored: string | undefined): Promise<
       throw new ConnectionFailure(error.kind, error.message, [
         'That address belongs to this host. Give --from the address of a node that is in the cluster now.',
       ]);
-    if (!isRefusedLogin(error)) throw error;
+    if (!isRefusedLogin(error) || isUnmetDemand(error.message)) throw error;
     const hints = isWrongPassword(error)
       ? [
           'To see the password, run this on a node of the cluster: pgkeeper password show',

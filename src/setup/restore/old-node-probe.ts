@@ -1,7 +1,9 @@
 /** Asks the address of a node of the backup's cluster whether that node still runs there. */
+
 import { get } from 'node:http';
 import { formatConninfo } from '../../core/formats/conninfo.js';
 import { parseTarget, queryWithTimeout, withClient } from '../../postgres/client/connect.js';
+import { guardedConninfo } from '../../postgres/client/connection-parameters.js';
 import { classifyFailure, type Failure, isSilence } from '../../postgres/client/failure.js';
 import { oneLine } from '../../text/one-line.js';
 
@@ -19,7 +21,7 @@ const timeoutMs = 5000;
 /** Says what answers there. Null if that is nothing, or provably no node of that cluster. */
 export async function probeOldNode(conninfo: string, probe: Probe): Promise<string | null> {
   const { host, port, user, database } = parseTarget(conninfo);
-  let answer = await identify(conninfo);
+  let answer = await identify(guardedConninfo(conninfo));
   // This host may lack the certificates that the conninfo names.
   if (typeof answer !== 'string' && ['local', 'tls'].includes(answer.kind))
     answer = await identify(

@@ -6,6 +6,7 @@ import { failureText } from '../../cluster/connection/failure-text.js';
 import { connectTimeoutMs, type Session } from '../../cluster/connection/session.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
+import { forLibpqOf } from '../../core/formats/login-demands.js';
 import { parseTarget, queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { classifyFailure } from '../../postgres/client/failure.js';
 import { lastValue } from '../../process/configuration-file.js';
@@ -52,10 +53,14 @@ export function upstreamOf({ conninfo, master }: CloneSource, slot: string | nul
  * Combines the address of `upstream` with the credentials for the source, including a password from the
  * environment.
  */
-export function primaryConninfo(conninfo: string, upstream: string, name: string): string {
+export function primaryConninfo(
+  { conninfo, major }: Pick<CloneSource, 'conninfo' | 'major'>,
+  upstream: string,
+  name: string,
+): string {
   const { user, database } = parseTarget(conninfo);
   const { host, port } = parseTarget(upstream);
-  return withKeywords(withOwnPassword(conninfo), {
+  return withKeywords(forLibpqOf(major, withOwnPassword(conninfo)), {
     host,
     port: String(port),
     user,

@@ -165,7 +165,7 @@ function makeStandby(folder: string, source: CloneSource, target: CloneTarget, p
   const copied = existsSync(autoConf) ? readConfigurationFile(autoConf).entries : [];
   const ownName = lastValue(target.configFile === null ? [] : target.entries, 'pg_keeper.node_name');
   changeConfiguration(autoConf, {
-    primary_conninfo: primaryConninfo(source.conninfo, upstreamOf(source, plan.slot), plan.name),
+    primary_conninfo: primaryConninfo(source, upstreamOf(source, plan.slot), plan.name),
     primary_slot_name: plan.slot,
     // Remove the settings that the source's worker made for the source.
     'pg_keeper.fenced': null,

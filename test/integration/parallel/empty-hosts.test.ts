@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { since } from '../../../src/core/formats/postgres-versions.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { until } from '../../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../../src/testbed/writer.js';
@@ -54,7 +55,8 @@ describe('a cluster on three empty hosts', { concurrency: false, skip: whyNoHost
       'check finds nothing',
       async () => {
         const { out, err } = await n2.run(['check', ...asWorker(n2)]);
-        assert.match(out + err, healthySummary(installation));
+        // These hosts have no TLS, which an older libpq needs to keep the password.
+        assert.match(out + err, healthySummary(installation, installation.major < since.requireAuth ? 1 : 0));
         return true;
       },
       45_000,

@@ -8,7 +8,7 @@ import { chmodSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from 'node:
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { conninfoOf } from '../../../src/cluster/connection/connection-options.js';
+import { givenConninfo } from '../../../src/cluster/connection/connection-options.js';
 import { withSession } from '../../../src/cluster/connection/session.js';
 import { openClient } from '../../../src/postgres/client/connect.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
@@ -278,7 +278,7 @@ describe('connections as in libpq', { concurrency: false, skip: why ?? false }, 
 
   async function byPgkeeper(conninfo: string): Promise<string> {
     try {
-      const { rows } = await withSession(conninfoOf({ dbname: conninfo }), ({ client }) =>
+      const { rows } = await withSession(givenConninfo({ dbname: conninfo }), ({ client }) =>
         client.query(sessionSql),
       );
       return rows[0].session;

@@ -14,6 +14,8 @@ async function serverFor(context: TestContext, asksPassword: boolean): Promise<S
   return server;
 }
 
+const inClearText = (server: ScriptedServer): string => `${server.conninfo} require_auth=password`;
+
 function onTerminal(title: string, body: (context: TestContext) => Promise<void>): void {
   test(title, (context) =>
     spawnSync('script', ['--version']).status === 0
@@ -33,7 +35,7 @@ async function typing(args: readonly string[], keys: string): Promise<readonly [
 onTerminal('a command prompts once, without echo, if the server asks for a password', async (context) => {
   for (const command of ['status', 'check', 'migrate']) {
     const server = await serverFor(context, true);
-    const [, screen] = await typing([command, '-d', server.conninfo], 'hush äx\u007f!\r');
+    const [, screen] = await typing([command, '-d', inClearText(server)], 'hush äx\u007f!\r');
     assert.match(screen, /^Password for user u: \r\n/);
     assert.doesNotMatch(screen, /hush|Password[\s\S]*Password/);
     assert.deepEqual([...new Set(server.passwords)], ['hush ä!'], command);
@@ -54,8 +56,8 @@ onTerminal(
 onTerminal('there is no prompt with -w, with a known password, or if none is needed', async (context) => {
   const [asking, trusting] = [await serverFor(context, true), await serverFor(context, false)];
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
-    [['-w', '-d', asking.conninfo], /none was given/],
-    [['-d', `${asking.conninfo} password=known`], /logged in/],
+    [['-w', '-d', inClearText(asking)], /none was given/],
+    [['-d', `${inClearText(asking)} password=known`], /logged in/],
     [['-d', trusting.conninfo], /logged in/],
   ];
   for (const [flags, outcome] of cases) {
@@ -68,5 +70,5 @@ onTerminal('there is no prompt with -w, with a known password, or if none is nee
 
 test('without a terminal, a missing password is an error', async (context) => {
   const server = await serverFor(context, true);
-  failed(await pgkeeper(['status', '-d', server.conninfo]), 3, /^pgkeeper: .*none was given/);
+  failed(await pgkeeper(['status', '-d', inClearText(server)]), 3, /^pgkeeper: .*none was given/);
 });

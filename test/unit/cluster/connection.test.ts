@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { conninfoOf, conninfoProblem } from '../../../src/cluster/connection/connection-options.js';
+import { conninfoProblem, givenConninfo } from '../../../src/cluster/connection/connection-options.js';
 import { failureText } from '../../../src/cluster/connection/failure-text.js';
 import { splitHosts } from '../../../src/cluster/connection/session.js';
 import { sqlFailure } from '../../../src/cluster/connection/sql-failure.js';
@@ -11,21 +11,21 @@ import { parseTarget } from '../../../src/postgres/client/connect.js';
 import { CommandFailure } from '../../../src/terminal/exit-codes.js';
 
 test("psql's flags become a conninfo", () => {
-  assert.equal(conninfoOf({}), '');
+  assert.equal(givenConninfo({}), '');
   assert.equal(
-    conninfoOf({ host: 'h', port: '1', username: 'u', dbname: 'd' }),
+    givenConninfo({ host: 'h', port: '1', username: 'u', dbname: 'd' }),
     'host=h port=1 user=u dbname=d',
   );
-  assert.equal(conninfoOf({ username: "o'neil x" }), "user='o\\'neil x'");
+  assert.equal(givenConninfo({ username: "o'neil x" }), "user='o\\'neil x'");
 });
 
 test('keywords in a conninfo or URI given with -d override the flags', () => {
-  assert.equal(conninfoOf({ dbname: 'host=a dbname=x', host: 'b', port: '2' }), 'host=a dbname=x port=2');
-  assert.equal(conninfoOf({ dbname: 'postgresql://u@a:5/x', port: '2' }), 'user=u dbname=x host=a port=5');
+  assert.equal(givenConninfo({ dbname: 'host=a dbname=x', host: 'b', port: '2' }), 'host=a dbname=x port=2');
+  assert.equal(givenConninfo({ dbname: 'postgresql://u@a:5/x', port: '2' }), 'user=u dbname=x host=a port=5');
 });
 
 test('an invalid conninfo is a usage error, and a possible password is masked', () => {
-  const failing = () => conninfoOf({ dbname: 'host=a password=my secret' });
+  const failing = () => givenConninfo({ dbname: 'host=a password=my secret' });
   assert.throws(failing, (error: unknown) => {
     assert.ok(error instanceof CommandFailure);
     assert.equal(error.exitCode, 2);
@@ -95,7 +95,7 @@ test('detail and hint of the server are kept, a missing registry is explained', 
 test('PGHOSTADDR counts for a conninfo that was typed, and never redirects a registered one', () => {
   process.env['PGHOSTADDR'] = '127.0.0.9';
   try {
-    assert.equal(parseTarget(conninfoOf({ host: 'h' })).host, '127.0.0.9');
+    assert.equal(parseTarget(givenConninfo({ host: 'h' })).host, '127.0.0.9');
     assert.equal(parseTarget('host=h port=1').host, 'h');
   } finally {
     delete process.env['PGHOSTADDR'];

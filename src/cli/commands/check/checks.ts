@@ -6,11 +6,13 @@
 import type { Session } from '../../../cluster/connection/session.js';
 import type { Finding } from '../../../cluster/diagnosis/finding.js';
 import { ownWorkerFindings } from '../../../cluster/diagnosis/prerequisites/agreement.js';
+import { loginDemandFindings } from '../../../cluster/diagnosis/prerequisites/login-demands.js';
 import { sharedBuffersAdvice } from '../../../cluster/diagnosis/prerequisites/shared-buffers.js';
 import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { recordIn } from '../../../cluster/polls/read-failure.js';
 import { ruleFileFaults } from '../../../cluster/requests/next-start.js';
+import { majorOfNumber } from '../../../core/formats/postgres-versions.js';
 import type { Registry } from '../../../core/model/types.js';
 import type { LoadedSettings } from '../../../settings/load.js';
 import { abilityOf } from '../../../text/failover-effect.js';
@@ -221,6 +223,11 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
     poolTlsFindings(settings, name, session, cluster.registry),
   ),
   onMaster(({ settings, session, cluster }) => poolSafetyFindings(settings, session, cluster)),
+  // Warnings only.
+  {
+    worker: 'never',
+    run: ({ cluster, facts }) => loginDemandFindings(cluster, majorOfNumber(facts.versionNum)),
+  },
   // Advice only.
   { worker: 'never', run: ({ name, session }) => openAccessFindings(name, session.client) },
   { worker: 'never', run: ({ name, session }) => publicationFindings(name, session.client) },

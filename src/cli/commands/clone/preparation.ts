@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '../../../cluster/connection/session.js';
-import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
+import { guardedConninfo, typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
 import { nodeNameProblem } from '../../../settings/check.js';
@@ -51,7 +51,7 @@ export interface PreparedClone {
 }
 
 export async function prepareClone(options: CloneOptions): Promise<PreparedClone> {
-  const from = typedConninfo(options.from);
+  const from = guardedConninfo(typedConninfo(options.from));
   checkZone('--zone', options.zone);
   if (options.zone !== undefined && options.register !== true)
     throw wrongUsage('--zone needs --register', ['Or give the zone to pgkeeper add-node.']);

@@ -13,6 +13,7 @@ import { warnOfMissingPermit } from '../../../cluster/requests/membership.js';
 import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { refuseZone } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
+import { isSameLogin, withoutDemand } from '../../../core/formats/login-demands.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
@@ -71,7 +72,7 @@ export async function checkRegistration(
   }
   const registry = await found.gather(() => registryOf(session.client, name ?? ''));
   if (registry === null) return;
-  if (conninfo !== undefined && registry.own !== null && conninfo !== registry.own)
+  if (conninfo !== undefined && registry.own !== null && !isSameLogin(conninfo, registry.own))
     found.add(otherConninfo(name ?? ''));
   // Over a Unix socket the source cannot see this host's address.
   const isLocal = parseTarget(session.conninfo).host.startsWith('/');
@@ -115,7 +116,7 @@ export async function registerClone(request: RegisterRequest): Promise<Registere
   printStderr(`${name} streams`);
   const registry = await withSession(source.conninfo, ({ client }) => registryOf(client, name));
   const conninfo = options.conninfo ?? registry.own ?? conninfoFrom(registry, address, target);
-  if (registry.own !== null && conninfo !== registry.own) throw otherConninfo(name);
+  if (registry.own !== null && !isSameLogin(conninfo, registry.own)) throw otherConninfo(name);
   return withSession(source.inRecovery ? registry.masterConninfo : source.conninfo, async (master) => {
     await register(master, { name, zone: options.zone }, conninfo);
     const waited = await waitForVote(master.client, name, true, timeoutMs);
@@ -153,7 +154,7 @@ async function followPresentMaster({ source, slot, name, target }: RegisterReque
   const { masterConninfo } = await withSession(source.conninfo, ({ client }) => registryOf(client, name));
   if (masterConninfo !== before) {
     changeConfiguration(join(target.dataDirectory, 'postgresql.auto.conf'), {
-      primary_conninfo: primaryConninfo(source.conninfo, masterConninfo, name),
+      primary_conninfo: primaryConninfo(source, masterConninfo, name),
     });
     printStderr('the master has changed since the copy began: it follows the new one');
   }
@@ -172,7 +173,7 @@ async function addressOf(
       name,
       poll: () => streamOn(session, upstream, name),
       cause: () => {
-        const login = withKeywords(source.conninfo, { host: null, hostaddr: null });
+        const login = withKeywords(withoutDemand(source.conninfo), { host: null, hostaddr: null });
         return localCause(
           target.dataDirectory,
           conninfoOfServer(findDataDirectory(target.dataDirectory), login),

@@ -18,7 +18,7 @@ import { replicaNamed } from '../../../core/model/replicas.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
 import { lostWalEvent } from '../../../core/own-server/rejoin.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
-import { typedConninfo } from '../../../postgres/client/connection-parameters.js';
+import { guardedConninfo, typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { recordEvents } from '../../../postgres/voting/registry-writes.js';
 import { actAsOwnerOf } from '../../../process/become-owner.js';
 import { readIdentity } from '../../../process/control-file.js';
@@ -218,7 +218,7 @@ async function refuseWritable(settings: Settings, dataDirectory: string): Promis
 async function sourceOf(settings: Settings, dataDirectory: string, options: RejoinOptions): Promise<string> {
   // With several hosts in --from, this picks the one that answers and meets target_session_attrs.
   if (options.from !== undefined)
-    return withSession(typedConninfo(options.from), async ({ conninfo }) => conninfo);
+    return withSession(guardedConninfo(typedConninfo(options.from)), async ({ conninfo }) => conninfo);
   try {
     return (await findMaster(knownNodes(dataDirectory), settings.nodeName)).source;
   } catch (error) {

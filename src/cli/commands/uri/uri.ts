@@ -5,6 +5,7 @@ import { type Session, withSession } from '../../../cluster/connection/session.j
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
 import { answered, pollWithReplicas } from '../../../cluster/polls/cluster-poll.js';
 import { parseConninfo } from '../../../core/formats/conninfo.js';
+import { withoutDemand } from '../../../core/formats/login-demands.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import {
   passwordIn,
@@ -159,7 +160,7 @@ function loginOf(
       `--with-password: this command knows only the password of "${target.user}", not that of "${user}"`,
       ['Leave out --with-password, and give the client its password separately.'],
     );
-  const keywords = keywordsOf(withoutService(session.conninfo));
+  const keywords = keywordsOf(withoutDemand(withoutService(session.conninfo)));
   const security = securityKeywords.flatMap((name) => {
     const value = keywords.get(name);
     return value === undefined || (user !== target.user && loginKeywords.has(name))

@@ -2,6 +2,7 @@
 
 import { keywordOf } from '../../../core/formats/conninfo.js';
 import type { Voter } from '../../../core/model/types.js';
+import { isUnmetDemand } from '../../../postgres/client/authentication.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { type Failure, speaksProtocol } from '../../../postgres/client/failure.js';
 import { changedPasswordFix } from '../../../text/password-advice.js';
@@ -116,6 +117,8 @@ export const lookupFix =
 function fixOf(cluster: ClusterPoll, { kind, conninfo }: Voter, failure: Failure): string {
   if (failure.stage === 'lookup')
     return `the name lookup fails, so that server may well run: ${lookupFix}. If it has moved, ${setAddressAdvice}; a stopped container has no name`;
+  if (isUnmetDemand(failure.message))
+    return `undo any change of its TLS or its pg_hba.conf. If another machine has that address now, ${setAddressAdvice}`;
   if (kind === 'node' && rejectsWorkersPassword(conninfo, failure))
     return `${changedPasswordFix}${masterOf(cluster) === null ? `. After a change of addresses, ${setAddressAdvice}` : ''}`;
   if (failure.kind === 'auth' && masterOf(cluster) === null)

@@ -4,6 +4,7 @@ import { withKeywords } from '../../../core/formats/conninfo.js';
 import { sendBetweenLogins } from '../../../postgres/upkeep/between-logins.js';
 import { examineConsole, pausedAlready, show } from '../../../postgres/upkeep/pool-console.js';
 import { poolRole, withPoolPassword } from '../../../postgres/upkeep/pool-login.js';
+import { noClearText } from '../../../postgres/upkeep/pool-methods.js';
 import { isWildcard, socketsOf, type TcpSocket } from '../../../process/tcp-sockets.js';
 import { type ShownSetting, settingsNeedingRestart } from '../../../proxy/pool-reload.js';
 import { refused } from '../../../terminal/exit-codes.js';
@@ -23,7 +24,11 @@ export const reachableHost = (host: string): string => (isWildcard(host) ? '127.
 
 /** The conninfo that logs in to the console of a pool of pgkeeper. */
 export function consoleLogin(conninfo: string, password: string | null): string {
-  return withKeywords(withPoolPassword(conninfo, password), { dbname: 'pgbouncer' });
+  // This host's pool may still run with the method of earlier rules.
+  return withKeywords(withPoolPassword(conninfo, password), {
+    dbname: 'pgbouncer',
+    require_auth: noClearText,
+  });
 }
 
 /** After a repair of the pool's role, the pool still has the old password. So there may be two. */
