@@ -291,6 +291,8 @@ mask_table(Query *query, RangeTblEntry *rte, const SecretTable *table)
 
 	if (access == NULL || may_see_secrets(role_or_current(access->checkAsUser), rte->relid))
 		return;
+	if (pg_class_aclmask(rte->relid, GetUserId(), access->requiredPerms, ACLMASK_ALL) != access->requiredPerms)
+		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_TABLE, get_rel_name(rte->relid));
 	/* The error of a failed write would show the row. */
 	if ((access->requiredPerms & ~ACL_SELECT) != 0)
 		ereport(ERROR,

@@ -154,6 +154,9 @@ describe('secrets beside the module', { concurrency: false, skip }, () => {
     test(`what cannot be masked is refused: ${sql}`, () =>
       assert.rejects(run(sql, 'loader'), { code: '42501' }));
 
+  test('a role that may not write at all gets the usual error', () =>
+    assert.rejects(run('delete from pgkeeper.node_info', 'reader'), /permission denied for table node_info/));
+
   test('the commands do not take a hidden table for an empty one', async () => {
     for (const canRead of [canReadSettings, canReadHba])
       for (const role of ['reader', 'postgres'])
