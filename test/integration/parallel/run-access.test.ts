@@ -41,6 +41,8 @@ describe('access to pgkeeper run', {
         ...variables,
       },
       ...loadsModule,
+      // As the Helm chart does.
+      ...(node === n1 ? ['--set', 'ssl_cert_file=pgkeeper.server.pem'] : []),
     );
   const psql = async (port: number, login: string, sql = 'select 1'): Promise<string> => {
     const conninfo = `host=${host} port=${port} dbname=postgres connect_timeout=10 ${login}`;
