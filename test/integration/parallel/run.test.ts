@@ -38,6 +38,7 @@ describe('pgkeeper run', { concurrency: false }, () => {
     assert.equal(await cluster.whole(), n1);
     await cluster.untilStreamingBySlot(n1);
     await succeeds(cluster.command(n2, 'check'));
+    for (const node of cluster.nodes) assert.equal(await node.answers('/metrics'), 401);
   });
 
   cluster.step(
