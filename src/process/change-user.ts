@@ -19,6 +19,9 @@ interface Loan {
   readonly home: string | undefined;
 }
 
+/** Also after switchUser. */
+export const wasStartedAsRoot = process.getuid?.() === 0;
+
 let loan: Loan | null = null;
 let isInSynchronousWork = false;
 

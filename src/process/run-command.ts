@@ -9,7 +9,7 @@ import { messageOf } from '../text/error-text.js';
 import { shellWord } from '../text/shell-word.js';
 import { idsOf, lookUpAccount } from './accounts.js';
 import { hasPgBackRestError, summaryOf } from './backup-output.js';
-import { asRoot, borrowedUser, ownHome } from './change-user.js';
+import { asRoot, borrowedUser, ownHome, wasStartedAsRoot } from './change-user.js';
 import { ownerOfServers } from './default-owner.js';
 import type { Ids } from './files/access.js';
 import { resolveRoute } from './files/route.js';
@@ -263,7 +263,7 @@ export function runnerFor(
   dataDirectory: string,
   callersCommands: readonly string[] = [],
 ): Pick<CommandOptions, 'asOwnerOf' | 'keepsRoot'> {
-  if (process.getuid?.() !== 0) return {};
+  if (!wasStartedAsRoot) return {};
   return callersCommands.includes(command) ? { keepsRoot: true } : { asOwnerOf: dataDirectory };
 }
 

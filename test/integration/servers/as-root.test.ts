@@ -347,6 +347,14 @@ describe('commands as root', { concurrency: false, skip }, () => {
     assert.match(status, new RegExp(`^Uid:(\\t${owner?.uid}){4}\\nGid:(\\t${owner?.gid}){4}$`, 'm'));
   });
 
+  test('a hook gets none of the settings in the environment of such a worker', async () => {
+    const seen = ofOwner('seen-by-hook', '');
+    await ends(['set', `pg_keeper.event_command=env >> ${seen}`], 0);
+    await ends(['test-page'], 0);
+    assert.match(readFileSync(seen, 'utf8'), /^PGKEEPER_EVENT=test-page$/m);
+    assert.doesNotMatch(readFileSync(seen, 'utf8'), /^PGKEEPER_TEST_/m);
+  });
+
   test("a worker with a hook of root's runs that as root, and all else as the owner", async () => {
     const [other, log] = [new SetupHost(folder, 'hooked'), ofOwner('hooks.log', '')];
     const report = (who: string): string => `echo ${who} $(id -ru) $(id -u) $HOME $SECRET >> ${log}`;
