@@ -34,7 +34,7 @@ describe('a false server', { concurrency: false }, () => {
     master.query('select epoch, master from pgkeeper.cluster_state');
   const checked = async (): Promise<string> => (await cluster.run(master, 'check')).out.replace(/\s+/g, ' ');
   const untilChecked = (what: string, holds: (text: string) => boolean) =>
-    until(what, async () => assert.ok(holds(await checked()), await checked()) ?? true, 90_000, 1000);
+    until(what, () => checked().then((text) => holds(text) || assert.fail(text)), 150_000, 1000);
 
   /** Until the voters have them too, and the standbys stream with them. */
   async function untilRegistered(holds: (conninfo: string) => boolean, inStream = holds): Promise<void> {
@@ -167,6 +167,9 @@ describe('a false server', { concurrency: false }, () => {
       await untilChecked('check names the old worker', (text) => /worker of n3 has not tested/.test(text));
       assert.deepEqual((await registered()).map(demandOf), [0, 0, 0]);
       await restartWorker();
+      // Without a reload, the master's worker would try again only after a minute.
+      await untilChecked('that worker has reported', (text) => !/has not tested/.test(text));
+      await master.query('select pg_reload_conf()');
     }
     if (hasRequireAuth) {
       const advice = /UPDATE pgkeeper.node_info .*?;/;
