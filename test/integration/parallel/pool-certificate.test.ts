@@ -1,15 +1,18 @@
-/** Clients verify every pool of `proxy-config` with the output of `pgkeeper uri --ca`. */
+/** Clients verify every pool of `proxy-config` with the output of `pgkeeper uri --ca`, and a pool verifies the servers. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { promisify } from 'node:util';
+import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
+import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
 import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';
+import { FalseServer } from '../../support/false-server.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { whyMissing } from '../../support/shipped-config.js';
@@ -40,6 +43,31 @@ describe("the pools' certificates", {
     ]);
     const client = await proxy.connect('app', { connectionString });
     await client.query('select').finally(() => client.end());
+  };
+
+  const check = async (): Promise<string> => {
+    const { out } = await pgkeeper(['check', '-d', conninfoOf('n1')]);
+    return out.replace(/\s+/g, ' ');
+  };
+  /** A false server takes the place of HAProxy, which only passes bytes on. Returns what the pool has sent to it. */
+  const answersToFalseServer = async (outcome: RegExp): Promise<string> => {
+    const [cert, key] = [readFileSync(join(tls, 'other.crt')), readFileSync(join(tls, 'other.key'))];
+    const server = new FalseServer({ cert, key });
+    const answers = (): string => server.visits.map(({ answer }) => answer).join('');
+    await Promise.all([first.stop('haproxy-13'), first.stop('pgbouncer-13')]);
+    await server.listen(first.write.port);
+    try {
+      first.log = '';
+      await first.startPool();
+      const refused = assert.rejects(first.connect());
+      await until('the pool has tried the false server', () => outcome.test(first.log + answers()));
+      await first.stop('pgbouncer-13');
+      await refused;
+    } finally {
+      await server.stop();
+    }
+    await Promise.all([first.startHaproxy('haproxy-13'), first.startPool()]);
+    return answers();
   };
 
   before(async () => {
@@ -102,5 +130,27 @@ describe("the pools' certificates", {
       'select key is null from pgkeeper_tls.facts()',
     ];
     assert.equal((await promisify(execFile)(join(installation.binDirectory, 'psql'), psql)).stdout, 't\n');
+  });
+
+  cluster.step('check names a pool that would give its password away, until its fix', async () => {
+    const finding = `WARNING the pool ${host}:${first.pool.port} does not verify the servers' certificates[^>]*->`;
+    const command = "as root on each pool's host[^:]*: pgkeeper proxy-config --pooler --install";
+    const password = passwordInUserlist(readFileSync(join(first.folder, 'userlist.txt'), 'utf8'));
+    assert.ok(password);
+    assert.match(await check(), new RegExp(`${finding} let the nodes verify each other.*Then, ${command}`));
+    assert.ok((await answersToFalseServer(/\0/)).includes(password));
+
+    await cluster
+      .node('n1')
+      .server.query(
+        `update pgkeeper.node_info set conninfo = conninfo || ' sslmode=verify-ca sslrootcert=${tls}/ca.crt'`,
+      );
+    await cluster.untilSettled('n1');
+    assert.match(await check(), new RegExp(`${finding} ${command}`));
+
+    await first.configure(conninfoOf('n1'));
+    assert.equal(await answersToFalseServer(/certificate verify failed/), '');
+    await assertVerified(first);
+    assert.doesNotMatch(await check(), /not verify the servers|PgBouncer/);
   });
 });

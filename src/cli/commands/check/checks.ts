@@ -34,6 +34,7 @@ import { openListenerFindings } from './open-listeners.js';
 import type { Peers } from './peers.js';
 import { poolSafetyFindings } from './pool-safety.js';
 import { poolTlsFindings } from './pool-tls.js';
+import { poolVerificationFindings } from './pool-verification.js';
 import { poolFindings } from './pools.js';
 import { publicationFindings } from './publications.js';
 import { replicaFindings } from './replicas.js';
@@ -227,6 +228,10 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
   {
     worker: 'never',
     run: ({ cluster, facts }) => loginDemandFindings(cluster, majorOfNumber(facts.versionNum)),
+  },
+  {
+    worker: 'never',
+    run: ({ settings, session, cluster }) => poolVerificationFindings(settings, session, cluster.registry),
   },
   // Advice only.
   { worker: 'never', run: ({ name, session }) => openAccessFindings(name, session.client) },
