@@ -7,7 +7,12 @@ import { resolve } from 'node:path';
 import { Command, Option, type OptionValues } from 'commander';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
 import { useSecretFileOpener } from '../postgres/client/secret-files.js';
-import { trustConfigFolder, useRightsOfUsers, withRightsForName } from '../process/files/user-rights.js';
+import {
+  trustConfigFolder,
+  trustOwnerOf,
+  useRightsOfUsers,
+  withRightsForName,
+} from '../process/files/user-rights.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { printStderr } from '../terminal/output.js';
 import { programVersion } from '../terminal/version.js';
@@ -32,6 +37,7 @@ export function createProgram(finish: Finish): Command {
       if (!['worker', 'guard', 'demo'].includes(command.name())) useRightsOfUsers();
       useSecretFileOpener(withRightsForName);
       await completeOptions(command);
+      trustOwnerOf(command.opts()['dataDirectory']);
       if (['init', 'join', 'uninstall'].includes(command.name()))
         trustConfigFolder(command.opts()['dataDirectory'] ?? '/');
       if (['init', 'join', 'clone', 'rejoin', 'worker'].includes(command.name()))

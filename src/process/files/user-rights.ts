@@ -3,7 +3,7 @@
  * could reach anyway.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { idsOf } from '../accounts.js';
 import { withRightsOf } from '../change-user.js';
@@ -45,7 +45,31 @@ export function withRightsForName<T>(path: string, work: () => T, isOwn: boolean
   if (process.geteuid?.() !== 0) return work();
   if (isOwn || isGivenByCaller(path)) return withRightsAt(path, work);
   const { uid } = resolveRoute(path);
-  return withRightsOf(uid === null ? (ownerOfServers() ?? idsOf(65_534)) : idsOf(uid), work);
+  const isOfServer = uid !== null && (uid === ownerOfData || runsPostgres(uid));
+  return withRightsOf(isOfServer ? idsOf(uid) : (ownerOfServers() ?? idsOf(65_534)), work);
+}
+
+let ownerOfData: number | null = null;
+
+/** The owner of this command's data directory is the server's user, even while no server runs. */
+export function trustOwnerOf(dataDirectory: string | undefined): void {
+  if (process.geteuid?.() === 0 && dataDirectory !== undefined) ownerOfData = resolveRoute(dataDirectory).uid;
+}
+
+function runsPostgres(uid: number): boolean {
+  if (uid === ownerOfServers()?.uid) return true;
+  return readdirSync('/proc')
+    .filter(Number)
+    .some((pid) => {
+      try {
+        return (
+          statSync(`/proc/${pid}`).uid === uid && readFileSync(`/proc/${pid}/comm`, 'utf8') === 'postgres\n'
+        );
+      } catch {
+        // The process has exited.
+        return false;
+      }
+    });
 }
 
 let rootsFolder: string | null = null;

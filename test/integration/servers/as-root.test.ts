@@ -391,6 +391,13 @@ describe('commands as root', { concurrency: false, skip }, () => {
     useSecretFileOpener(withRightsForName);
     assert.equal(passwordFromFile(file, target), undefined);
     assert.notEqual(passwordFromFile(join(folder, 'pgpass'), target), undefined);
+    // Nor does it lend the rights of a user who runs no server.
+    const ofThird = join(mkdtempSync(join(tmpdir(), 'pgkeeper-third-')), 'pgpass');
+    writeFileSync(ofThird, readFileSync(file), { mode: 0o600 });
+    for (const path of [ofThird, dirname(ofThird)]) lchownSync(path, 12_345, 12_345);
+    const password = passwordFromFile(ofThird, target);
+    rmSync(dirname(ofThird), { recursive: true });
+    assert.equal(password, undefined);
     // Root's own command line may name it.
     const login = `host=127.0.0.1 port=${port} user=pgkeeper dbname=postgres passfile=${file}`;
     assert.match(await ends(['role', '-d', login], 0), /^master/);
