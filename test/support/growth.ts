@@ -127,7 +127,9 @@ export function testGrowth(title: string, setUp: (growth: Growth) => Promise<voi
     await cluster.untilWhole();
     await n4.run('pgkeeper switchover n4');
     assert.equal((await cluster.untilWhole()).master, n4);
-    assert.match(await n4.run('pgkeeper backup now'), /backup on n4 is done/);
+    const output = await n4.run('pgkeeper backup now');
+    assert.match(output, /backup on n4 is done/);
+    assert.doesNotMatch(output, /DeprecationWarning/);
   });
 
   step('a host is replaced, and becomes master', async () => {

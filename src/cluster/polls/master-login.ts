@@ -42,9 +42,14 @@ export function ownConninfoAt(own: string, registered: string): string {
 const maySetRoleSql = `select from pg_roles where rolname = $1 and pg_has_role(oid,
   case when ${serverMajorSql} >= ${since.setOptionOfMembership} then 'set' else 'member' end)`;
 
+/** Callers log in to several nodes at once, but a client takes one query at a time. */
+const lastQuestion = new WeakMap<Session['client'], Promise<unknown>>();
+
 async function maySetRole({ client, conninfo }: Session, role: string): Promise<boolean> {
-  const { rows } = await queryWithTimeout(client, maySetRoleSql, [role], connectTimeoutMs(conninfo));
-  return rows.length > 0;
+  const ask = () => queryWithTimeout(client, maySetRoleSql, [role], connectTimeoutMs(conninfo));
+  const question = (lastQuestion.get(client) ?? Promise.resolve()).then(ask, ask);
+  lastQuestion.set(client, question);
+  return (await question).rows.length > 0;
 }
 
 /** `registered` is the master's conninfo. Throws a ConnectionFailure if no login is allowed and works. */
