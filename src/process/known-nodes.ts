@@ -17,6 +17,7 @@ import { readFileOrEmpty } from './read-file-or-empty.js';
 export interface KnownNode {
   readonly name: string;
   readonly conninfo: string;
+  readonly replicationHost?: string;
 }
 
 const askTimeoutMs = 5000;
@@ -26,7 +27,7 @@ function pathOf(dataDirectory: string): string {
 }
 
 function fileText(nodes: readonly KnownNode[]): string {
-  return `${JSON.stringify(nodes.map(({ name, conninfo }) => ({ name, conninfo })))}\n`;
+  return `${JSON.stringify(nodes.map(({ name, conninfo, replicationHost }) => ({ name, conninfo, replicationHost })))}\n`;
 }
 
 /** Whether rememberNodes would change nothing. Reads only. */

@@ -41,13 +41,21 @@ async function addressesOf(host: string): Promise<readonly string[]> {
 }
 
 /** A failure of DNS must lock no node out. So a peer keeps its last addresses in `known`, and a proxy does not. */
-async function workerSources(
-  { dataDirectory, peers, self, proxies, givenNetworks }: RunOptions,
+export async function workerSources(
+  {
+    dataDirectory,
+    peers,
+    self,
+    proxies,
+    givenNetworks,
+  }: Pick<RunOptions, 'dataDirectory' | 'peers' | 'self' | 'proxies' | 'givenNetworks'>,
   known: Map<string, readonly string[]>,
 ): Promise<WorkerSources | null> {
   if (proxies.length > 0)
     return { allBut: (await Promise.all(proxies.map(addressesOf))).flat().map(networkOf) };
-  const registered = knownNodes(dataDirectory).flatMap(({ conninfo }) => keywordOf(conninfo, 'host') ?? []);
+  const registered = knownNodes(dataDirectory).flatMap(({ conninfo, replicationHost }) =>
+    [keywordOf(conninfo, 'host') ?? [], replicationHost ?? []].flat(),
+  );
   const hosts = [...new Set([...peers.map(({ host }) => host), ...registered])];
   const found = await Promise.all(hosts.map(addressesOf));
   for (const [i, host] of hosts.entries()) if (found[i]?.length) known.set(host, found[i]);

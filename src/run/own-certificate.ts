@@ -25,7 +25,7 @@ const fileName = 'pgkeeper.server.pem';
 /** The authority changes only if the operator drops it, or if a failover loses it at once. */
 const recheckMs = 30_000;
 
-export const ownTlsSettings: SettingValues = { ssl: 'on', ssl_cert_file: fileName, ssl_key_file: fileName };
+const ownTlsSettings: SettingValues = { ssl: 'on', ssl_cert_file: fileName, ssl_key_file: fileName };
 
 /**
  * `others` are the server's settings that `run` has not written. `join` has copied the master's to there, and the Helm

@@ -7,6 +7,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { releaseDataDirectory } from '../process/single-worker.js';
 import { isOn } from '../settings/cluster/needs.js';
+import type { SettingValues } from '../setup/host/options.js';
 import { ownerFor } from '../setup/host/owner.js';
 import { storePassword, workerRole } from '../setup/host/password.js';
 import { runSteps } from '../setup/host/plan.js';
@@ -19,7 +20,7 @@ import { CommandFailure, exitCodes, refused } from '../terminal/exit-codes.js';
 import { lastingPasswordInFile } from '../terminal/given-password.js';
 import { runtimePath } from '../terminal/runtime-path.js';
 import { type ReportedFailure, supervisedVariable } from '../terminal/supervisor.js';
-import { storeAccess } from './access.js';
+import { accessOf, storeAccess } from './access.js';
 import { watchRepository } from './backup-repository.js';
 import type { Run } from './context.js';
 import { isRecorded, recordPathOf } from './creation-record.js';
@@ -28,7 +29,7 @@ import { firstStep, showsData } from './first-step.js';
 import { readNodeFiles, readSettings, refuseBadFiles } from './given-files.js';
 import { settingsOf, writeNodeFiles } from './node-files.js';
 import { initdbArguments, refuseOfficialVariables } from './official-variables.js';
-import { namesOwnCertificate, ownTlsSettings, tlsSettingsFor } from './own-certificate.js';
+import { namesOwnCertificate, provideCertificate, tlsSettingsFor } from './own-certificate.js';
 import { type Peer, peerText } from './peer-list.js';
 import { answerEmpty, askPeers, othersOf } from './peers.js';
 import { admitSuperuser } from './superuser.js';
@@ -141,15 +142,17 @@ export async function create({ options, logger, stop }: Run): Promise<void> {
     if (earlier !== null)
       storePassword(ownerFor(dataDirectory), earlier.passfile, workerRole, options.password);
     // A restore turns off what reaches outside, unless its own command line sets it.
-    // The backup may lack the node's own certificate. It then gets one at the next start.
     const own = settingsOf({ ...options, access: undefined }, files);
-    const isOwn = (name: string): boolean =>
-      namesOwnCertificate(own['ssl_cert_file']) && name in ownTlsSettings;
-    const set = Object.entries({ ...files.given, ...own })
-      .filter(([name]) => !isOwn(name))
-      .map((one) => one.join('='));
+    const set = Object.entries({ ...files.given, ...own }).map((one) => one.join('='));
+    // Only the backup shows the access, and it may name a certificate that this node does not have.
+    const ownTls = (): SettingValues => {
+      if (!namesOwnCertificate(own['ssl_cert_file'])) return {};
+      const tls = tlsSettingsFor(accessOf(dataDirectory, options), files.given, new Map());
+      if (namesOwnCertificate(tls['ssl_key_file'])) provideCertificate(dataDirectory, options);
+      return tls;
+    };
     const request = { ...base, set, acceptDataLoss: options.acceptDataLoss };
-    const { steps, node } = planRestore(await prepareRestore(request), request);
+    const { steps, node } = planRestore(await prepareRestore(request), request, ownTls);
     await runSteps(steps);
     reportRestore(node);
   }

@@ -1,11 +1,12 @@
 /**
  * Gives a pool the TLS of its cluster: a certificate from the cluster's authority, the verification of the servers, and
  * the demand for TLS. Only a master that has proved itself by channel binding is believed. The pool follows that
- * master also towards less verification, so it cannot lock itself out.
+ * master also towards less verification. A master without TLS is followed only while the cluster demands none.
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { serverCertificatesOf, withClient } from '../../postgres/client/connect.js';
 import { readTlsFacts } from '../../postgres/upkeep/authority.js';
@@ -43,7 +44,8 @@ export class ClusterTls {
   /** Never rejects. Without an answer, nothing changes. */
   async update(): Promise<void> {
     const answer = await this.#ask().catch(() => null);
-    if (!answer?.facts) return;
+    if (answer === null) return this.#followPlainMaster();
+    if (answer.facts === null) return;
     const { authority, requiresTls } = answer.facts;
     const [given, signer] = [tlsOf(this.#flags), authority?.certificate ?? ''];
     const [ownFile, caFile] = [join(this.#folder, 'pool.pem'), join(this.#folder, 'servers.crt')];
@@ -66,17 +68,32 @@ export class ClusterTls {
     };
   }
 
-  async #ask() {
-    const conninfo = withKeywords(poolConsole(targetOf(this.#flags)), {
-      dbname: 'postgres',
-      password: lastingPasswordInFile(this.#flags.passwordFile),
-      sslmode: 'require',
-      channel_binding: 'require',
-    });
-    const session = { applicationName: 'pgkeeper run-pool', connectTimeoutMs: 3000 };
-    return withClient(conninfo, session, async (client) => ({
+  /** The master must still know the password. It is asked nothing, because the answer would hold the authority's key. */
+  async #followPlainMaster(): Promise<void> {
+    const { tls } = this;
+    if (!tls?.serverCaFile || tls.isRequired || this.#flags.serverCaFile !== undefined) return;
+    const isPlain = await this.#logIn(
+      { sslmode: 'prefer', require_auth: 'scram-sha-256' },
+      async (client) => serverCertificatesOf(client).length === 0,
+    ).catch(() => false);
+    if (!isPlain) return;
+    console.error('pgkeeper: the master has no TLS, so this pool does not verify the servers for now');
+    this.tls = { ...tls, serverCaFile: null };
+  }
+
+  #ask() {
+    return this.#logIn({ sslmode: 'require', channel_binding: 'require' }, async (client) => ({
       facts: await readTlsFacts(client),
       shown: serverCertificatesOf(client)[0],
     }));
+  }
+
+  async #logIn<T>(demand: Record<string, string>, work: (client: pg.Client) => Promise<T>): Promise<T> {
+    const conninfo = withKeywords(poolConsole(targetOf(this.#flags)), {
+      dbname: 'postgres',
+      password: lastingPasswordInFile(this.#flags.passwordFile),
+      ...demand,
+    });
+    return withClient(conninfo, { applicationName: 'pgkeeper run-pool', connectTimeoutMs: 3000 }, work);
   }
 }

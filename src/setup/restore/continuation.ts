@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import type { Session } from '../../cluster/connection/session.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { queryRows, storeChanges } from '../../postgres/registry/cluster-settings.js';
-import { authorityRemoval } from '../../postgres/upkeep/authority.js';
 import { installPoolLogin, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
 import { withRightsOf } from '../../process/change-user.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
@@ -225,8 +224,6 @@ export class Continuation {
       // A copy must not hold the password of production's pools.
       if (!this.#continues && (await readPoolPassword(client)) !== undefined)
         await installPoolLogin(client, generatePassword());
-      // Production's clients must not trust the copy's pools.
-      if (!this.#continues) await client.query(authorityRemoval);
       return conninfo;
     });
     await this.#pool.stepWith(() => login).run();

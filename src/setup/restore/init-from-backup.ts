@@ -17,6 +17,7 @@ import { printJson, printStderr } from '../../terminal/output.js';
 import { messageOf } from '../../text/error-text.js';
 import { strictAfterNewStart } from '../../text/zone-advice.js';
 import { readableHostConfig } from '../backup/config-file.js';
+import type { SettingValues } from '../host/options.js';
 import { workerRole } from '../host/password.js';
 import { dryRunEnd, runStepsAs, type Step, showPlan } from '../host/plan.js';
 import { joinCommands } from '../init/join-commands.js';
@@ -104,10 +105,14 @@ export async function runInitFromBackup(options: BackupOptions): Promise<ExitCod
   return exitCodes.done;
 }
 
-/** The steps from an empty directory to a registered master. They ask nothing, and print only progress. */
+/**
+ * The steps from an empty directory to a registered master. They ask nothing, and print only progress.
+ * `laterSettings` gives more values of --set, when the restored files are in place.
+ */
 export function planRestore(
   ready: PreparedRestore,
   options: BackupOptions,
+  laterSettings: () => SettingValues = () => ({}),
 ): { readonly steps: readonly Step[]; readonly node: Readonly<RestoredNode> } {
   const { request, configFile, place, port, earlier } = ready;
   const { dataDirectory } = ready.server;
@@ -135,6 +140,7 @@ export function planRestore(
     if (node.restored === null) throw new Error('the backup is not restored');
     return node.restored;
   };
+  const chosen = (): SettingValues => ({ ...ready.chosen, ...laterSettings() });
   const continuation = new Continuation(ready, options, restored);
   const aside = newAsideOf(dataDirectory);
   const moves = ready.replaces === null ? '' : `move the ${ready.replaces} server to ${aside}, `;
@@ -150,7 +156,7 @@ export function planRestore(
     ...continuation.afterRestore,
     {
       text: `configure ${configFile} for port ${port}; the role ${workerRole} may connect from ${place.networks.join(', ')}, with the password in ${passfile}`,
-      run: () => configure(ready, options, node, restored(), continuation),
+      run: () => configure({ ...ready, chosen: chosen() }, options, node, restored(), continuation),
     },
     ...withFinalUnits(installSteps),
     {
@@ -158,7 +164,7 @@ export function planRestore(
       run: async () => {
         await startServer(node.server);
         // Otherwise the worker would override the values of the command line.
-        await asWorker(({ client }) => forgetSettings(client, Object.keys(ready.chosen)));
+        await asWorker(({ client }) => forgetSettings(client, Object.keys(chosen())));
       },
     },
     ...withFinalUnits(workerSteps),

@@ -161,6 +161,8 @@ export async function prepareRestore(options: BackupOptions): Promise<PreparedRe
       acceptsLoss,
       nodeName,
       continues,
+      // `run` cannot tell a copy from a recovery, whose clients would refuse a new authority.
+      keepsAuthority: continues || options.forwarded === true,
       target,
       login,
       binDirectory: asked,

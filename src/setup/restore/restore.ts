@@ -6,8 +6,10 @@
 
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
+import { withSession } from '../../cluster/connection/session.js';
 import { refuseUnknownVersion } from '../../cluster/requests/known-version.js';
 import type { Lsn } from '../../core/formats/lsn.js';
+import { authorityRemoval } from '../../postgres/upkeep/authority.js';
 import { historyName, listUnarchived, setArchiveStatus } from '../../process/archive/unarchived-timelines.js';
 import { readControlFile } from '../../process/control-file.js';
 import { flushTree } from '../../process/copy/flush-tree.js';
@@ -60,6 +62,8 @@ export interface RestoreRequest {
   readonly nodeName: string;
   /** --reuse-repository. A run without it must never go on with a server that archives. */
   readonly continues?: boolean;
+  /** With the key of the old cluster's certificate authority, a copy could pose as that cluster's pools. */
+  readonly keepsAuthority?: boolean;
   /** `entries` are those of a configuration outside the data directory. */
   readonly target: CloneTarget;
   readonly login: Login;
@@ -293,11 +297,15 @@ function programsOfBackup({ target, binDirectory }: RestoreRequest, folder: stri
 async function detach(
   place: PrivateServerPaths,
   settings: SettingValues,
-  { login, password, continues }: RestoreRequest,
+  { login, password, continues, keepsAuthority }: RestoreRequest,
 ): Promise<RestoredRegistry> {
   const user = login.username ?? (await firstSuperuser(place, settings));
   return withPrivateServer(restoredServer(place, settings), async (server) => {
     await server.untilUp(place.signal);
-    return resetRegistry((dbname) => server.conninfo(user, dbname), login, password, continues !== true);
+    const conninfoOf = (dbname: string): string => server.conninfo(user, dbname);
+    const registry = await resetRegistry(conninfoOf, login, password, continues !== true);
+    if (keepsAuthority !== true)
+      await withSession(conninfoOf(registry.dbname), ({ client }) => client.query(authorityRemoval));
+    return registry;
   });
 }

@@ -83,6 +83,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
     const nowhere = `host=${folder}/no-server`;
     await n1.query(`create subscription feed connection '${nowhere}' publication p with (connect = false)`);
     await n1.query('alter subscription feed enable');
+    await n1.query('create schema if not exists pgkeeper_tls');
     await n1.query(hardeningSql);
     await backups.on(n1, 'backup');
 
@@ -188,6 +189,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
         ],
       );
       assert.deepEqual(await r1.query('table pgkeeper.backups'), []);
+      assert.equal(await firstValue(r1, "select to_regnamespace('pgkeeper_tls')"), null);
       assert.deepEqual(await r1.query('select subenabled, subslotname from pg_subscription'), [
         { subenabled: false, subslotname: null },
       ]);

@@ -3,14 +3,16 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { newAuthority } from '../../../src/process/certificates.js';
+import { ClusterTls } from '../../../src/run/pool/cluster-tls.js';
 import { freePort } from '../../../src/testbed/free-port.js';
+import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, program } from '../../support/command-line.js';
 import { loadsModule } from '../../support/default-gate.js';
@@ -29,6 +31,7 @@ describe('access to pgkeeper run', {
   const cluster = new RunCluster();
   let [n1, n2] = [] as unknown as [RunNode, RunNode];
   let proxy: SourceAddress;
+  let restrictedPool: ClusterTls;
   let pool: ChildProcess | null = null;
   let [proxyPort, poolPort, poolPassword, caFile, poolLog] = [0, 0, '', '', ''];
 
@@ -151,6 +154,9 @@ describe('access to pgkeeper run', {
     const other = cluster.file('other.crt', newAuthority().certificate);
     await assert.rejects(psql(poolPort, verified(other)), /certificate verify failed/);
     await assert.rejects(psql(poolPort, `${app} sslmode=disable`), /SSL required/);
+    const flags = { target: `${host}:${proxyPort}`, listen: '*:6432', passwordFile: poolPassword };
+    restrictedPool = new ClusterTls(flags, freshFolder(cluster.folder, 'pool'));
+    await restrictedPool.update();
     const checked = await cluster.command(n1, 'check');
     assert.doesNotMatch(checked.out, /PGKEEPER_ACCESS|TLS|certificate/);
   });
@@ -194,9 +200,45 @@ describe('access to pgkeeper run', {
     }
   });
 
+  cluster.step('a pool follows a master without TLS, unless the cluster was restricted', async () => {
+    const shows = (name: string, value: string) =>
+      until(`${name} is ${value}`, async () => (await poolSetting(name)) === value, 60_000, 500);
+    await shows('client_tls_sslmode', 'prefer');
+    assert.equal(await poolSetting('server_tls_sslmode'), 'verify-ca');
+    proxy.hasTls = false;
+    await shows('server_tls_sslmode', 'prefer');
+    const sql = 'select ssl from pg_stat_ssl where pid = pg_backend_pid()';
+    await until('the pool serves', async () => (await psql(poolPort, app, sql)) === 'f', 60_000, 500);
+    await restrictedPool.update();
+    assert.match(restrictedPool.tls?.serverCaFile ?? '', /servers\.crt$/);
+    proxy.hasTls = true;
+    await shows('server_tls_sslmode', 'verify-ca');
+  });
+
   cluster.step('a wrong value is refused', async () => {
     await n2.stop();
     assert.equal(await n2.start({ PGKEEPER_ACCESS: 'closed' }), 2);
     assert.match(n2.lastLog, /give restricted or open/);
   });
+
+  cluster.step(
+    "a restore needs no certificate of the backup's, and keeps the access and the CA",
+    async () => {
+      await stopPool();
+      const backup = join(cluster.folder, 'backup');
+      renameSync(n2.server.data, backup);
+      rmSync(join(backup, 'pgkeeper.server.pem'));
+      const lost = "ssl_cert_file = '/lost/tls.crt'\nssl_key_file = '/lost/tls.key'\n";
+      appendFileSync(join(backup, 'pgkeeper.run.conf'), lost);
+      await n1.kill();
+      n1.emptyVolume();
+      start(n2);
+      start(n1, { PGKEEPER_FROM_BACKUP: `cp -a ${backup}/. %d` });
+      for (const node of [n1, n2]) await node.inService();
+      for (const { conninfo } of await n1.server.query('select conninfo from pgkeeper.node_info'))
+        assert.match(conninfo, /sslmode=require/);
+      await assert.rejects(psql(proxyPort, `${app} sslmode=disable`), /no encryption/);
+      await until('the old CA verifies the node', () => psql(proxyPort, verified()), 60_000, 500);
+    },
+  );
 });
