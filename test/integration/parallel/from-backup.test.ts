@@ -8,6 +8,7 @@ import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
+import { shellWord } from '../../../src/text/shell-word.js';
 import type { Outcome } from '../../support/command-line.js';
 import { hardeningSql } from '../../support/hardening.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
@@ -234,7 +235,7 @@ describe('init --from-backup', { concurrency: false, skip: whyNoPgBackRest() }, 
 
       assert.equal(
         off.get('hooks'),
-        `pgkeeper set pg_keeper.role_command='echo %n >> ${hookLog}' -d '${result.conninfo}'`,
+        `pgkeeper set pg_keeper.role_command='echo %n >> ${hookLog}' -d ${shellWord(result.conninfo)}`,
       );
       await succeeds(r1.run(['set', 'pg_keeper.role_command=true', '-d', result.conninfo]));
       assert.equal(await firstValue(r2, 'show pg_keeper.role_command'), 'true');
