@@ -4,6 +4,7 @@ const assignment = /^\s*(\w*(pass(word|wd|phrase)?|pwd|secret|token)\w*)\s*(=(?!
 
 /** Completes "the file ...". Null if the first line looks like a secret alone. */
 export function secretOddity(text: string): string | null {
+  if (text.includes('\0')) return 'is not UTF-8 text, but probably UTF-16, as Windows PowerShell writes it';
   const [line = '', ...others] = text.split(/\r?\n/);
   if (others.some((one) => one.trim() !== '')) {
     if (line.trim() === '') return 'begins with an empty line';

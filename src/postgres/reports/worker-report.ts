@@ -231,11 +231,11 @@ function mainEntries(report: WorkerReport): readonly Entry[] {
   if (lostSocket !== undefined) entries.push(['socket', lostSocket.path, lostSocket.fault]);
   if (electionError !== undefined) entries.push(['election', electionError.slice(0, maxFaultCharacters)]);
   for (const { login, isRejected, error, servers } of groupFailures(failures))
-    entries.push(['failure', login, isRejected, error.slice(0, maxErrorCharacters), ...servers]);
+    entries.push(['failure', login, isRejected, shortened(error, maxErrorCharacters), ...servers]);
   for (const { topic, failover, text, fix } of faults)
     entries.push(['fault', topic, failover, text.slice(0, maxFaultCharacters), fixWithin(fix)]);
   for (const { kind, subject, at } of endDates) entries.push(['date', kind, subject, at]);
-  if (listenerError !== undefined) entries.push(['listener', listenerError.slice(0, maxErrorCharacters)]);
+  if (listenerError !== undefined) entries.push(['listener', shortened(listenerError, maxErrorCharacters)]);
   if (slowLookup !== undefined) entries.push(['lookup', slowLookup.host, slowLookup.ms]);
   for (const { proxy, nodes } of proxyGaps) entries.push(['proxy', proxy, ...nodes]);
   for (const { node, cause, proxies } of unreached)
@@ -268,7 +268,7 @@ function fixWithin(fix: string, max = maxErrorCharacters): string {
 }
 
 function shortened(text: string, max: number): string {
-  return text.length > max ? `${text.slice(0, max)}...` : text;
+  return text.length > max ? `${text.slice(0, max).replace(/ \S{1,30}$/, ' ')}...` : text;
 }
 
 function backupEntry(backup: BackupReport | null): Entry {

@@ -1,5 +1,6 @@
 /** `pgkeeper join`: adds this host to a cluster, as a copy of the master or with the standby that it has. */
 
+import { join as joinPath } from 'node:path';
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { localCause } from '../../cluster/polls/why-not-streaming.js';
 import { warnOfMissingPermit } from '../../cluster/requests/membership.js';
@@ -10,6 +11,7 @@ import { isAutoList } from '../../core/replication/sync-plan.js';
 import { readUntil } from '../../poll-until.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
+import { changeConfiguration } from '../../process/configuration-change.js';
 import { canReplace } from '../../process/copy/replacement.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
 import { parseSetting, settingsTable } from '../../settings/settings.js';
@@ -265,6 +267,8 @@ async function copy(
     isCommandGiven: options.cloneCommand !== undefined,
     keepOld,
     configure: (folder: string) => {
+      // The copy's value has the password, which the first edit would save in a file that every backup takes.
+      changeConfiguration(joinPath(folder, 'postgresql.auto.conf'), { primary_conninfo: null });
       configure(ready, name, folder);
       if (ready.replica === null) markJoining(folder, name);
     },

@@ -196,6 +196,10 @@ host all nobody all ${ruleWithSecret}\n`,
     assert.match(await joins(empty, 0), /not taken over: .*pg_keeper\.priority/);
     await actsAsMaster(empty);
     assert.deepEqual(await empty.query(settings), await n1.query(settings));
+    const withPassword = readdirSync(empty.data).filter(
+      (name) => name.includes('.auto.conf') && /password=/.test(readFileSync(join(empty.data, name), 'utf8')),
+    );
+    assert.deepEqual(withPassword, [], 'a backup would take these files');
     const kept = [...saveConfiguration(empty.data).keys()];
     for (const name of ['lists/admins', 'lists/more', 'token']) assert.ok(kept.includes(name), name);
     appendFileSync(join(empty.data, 'lists/more'), 'stranger\n');

@@ -238,6 +238,9 @@ function clientFindings({ registry }: ClusterPoll, facts: readonly ServerFacts[]
         [
           `add these lines to the rules that pgkeeper hba shows, with any reject rule that precedes them on ${registry.master}, and give them to every node with pgkeeper hba --file FILE:`,
           ...missing.map(maskRules),
+          ...(missing.some((rule) => / (trust|ident)( |$)/.test(rule))
+            ? ["if a line without a password matches a proxy's address, first change it to scram-sha-256"]
+            : []),
           ...(missing.some((rule) => maskRules(rule) !== rule)
             ? [
                 `a line with ${mask} has a password: copy that line from pg_hba.conf of ${registry.master} to that of ${name} instead`,

@@ -93,13 +93,16 @@ function fixOf(
 ): string {
   if (passfile !== undefined && isWrongPassword(error)) return changedPasswordFix;
   if (passfile !== undefined && isMissingPassword(error)) return missingPasswordFix(name, passfile);
+  // psql would send the password.
+  if (/(require_auth|channel_binding)=\S+ is not met/.test(error))
+    return 'do not log in there before you know that the address still belongs to your server; then see docs/password-safety.md';
   const conninfo = {
     local: "its worker's conninfo",
     worker: 'the registered conninfo',
     replication: 'the user of primary_conninfo',
   };
   return isRejected
-    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]}`
+    ? `correct what the error names, until psql works on the host of ${name} with ${conninfo[login]} (before psql 16, without its require_auth)`
     : 'look at the connection limits of the server and of the role, at the load, and at firewalls';
 }
 
