@@ -40,6 +40,8 @@ const searches = ['MÜNCHEN', 'ISPARTA'].flatMap((town) =>
 
 describe('the contents after a major upgrade', { concurrency: false, skip: whyNoUpgrade }, () => {
   const cluster = new LoopbackCluster();
+  // That folder has the gate of the old version only.
+  for (const host of cluster.hosts) host.findsGate = false;
   const { n1, n2 } = cluster;
   let publisher: Witness;
   let writer: Promise<void> | null = null;

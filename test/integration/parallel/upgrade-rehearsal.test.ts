@@ -27,7 +27,6 @@ import {
   withNewServer,
   withPrivateServer,
 } from '../../../src/upgrade/host/private-server.js';
-import { runHostCheck } from '../../../src/upgrade/worker/check-host.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { forgetColumnVersions, psql, untilHealthy } from '../../support/upgrade-advice.js';
@@ -87,6 +86,8 @@ function copyInstallation(copyOf: (file: string) => string): void {
 
 describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUpgrade }, () => {
   const cluster = new LoopbackCluster();
+  // That folder has the gate of the old version only.
+  for (const host of cluster.hosts) host.findsGate = false;
   const { n1, folder } = cluster;
   const copyOf = (file: string): string => join(folder, 'installation', originalOf(file));
   const [space, trace] = [join(folder, 'space'), join(folder, 'trace')];
@@ -162,9 +163,7 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
 
   cluster.step('the check fails if a worker of 0.4.0 has started it', async () => {
     const input = { plan: { newBin: target.binDirectory }, dataDirectory: n1.data, cloneCommand: '' };
-    process.env[checkInputVariable] = JSON.stringify(input);
-    await runHostCheck();
-    delete process.env[checkInputVariable];
+    await n1.run(['upgrade-check'], { [checkInputVariable]: JSON.stringify(input) });
     assert.match(
       JSON.parse(n1.text(reportName)).problems.join(),
       /still runs pgkeeper 0\.4\.0.*restart the worker$/,
