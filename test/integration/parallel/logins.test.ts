@@ -7,6 +7,7 @@ import { after } from 'node:test';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
+import { fetchWith, tokenIn } from '../../support/http-token.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
@@ -53,7 +54,8 @@ async function untilEvent(node: string, code: string, pattern: string): Promise<
   await until(`${node} reports ${code}: ${pattern}`, isThere, maxWaitMs, 300);
 }
 
-const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
+const metrics = async (): Promise<string> =>
+  (await fetchWith(await tokenIn(n2.data), `http://127.0.0.1:${httpPort}/metrics`)).text();
 
 cluster.step('whatever expires within 30 days is a warning, an event and a metric', async () => {
   for (const name of ['ca', 'own'])

@@ -118,7 +118,10 @@ describe('the commands with replicas', { concurrency: false }, () => {
     });
     for (const host of [n1, late]) {
       const { findings } = JSON.parse((await at(host, 'check', '--json')).out);
-      const alarms = findings.filter(({ level }: { level: string }) => level !== 'ok');
+      // Without TLS, PostgreSQL 14 and 15 get a true warning that names every server.
+      const alarms = findings.filter(
+        ({ level, topic }: { level: string; topic: string }) => level !== 'ok' && topic !== 'password',
+      );
       assert.doesNotMatch(JSON.stringify(alarms), /\br1\b|\blate\b|slots|senders|max_connections/);
     }
   });
