@@ -46,6 +46,7 @@ import { postmasterEnvironment } from './postmaster.js';
 import { hasPostmaster, hasServerProcess, serverProcesses } from './processes.js';
 import { unknownFormatIn } from './readable-formats.js';
 import { type CommandResult, describeFailure, runnerFor, runProgram, runShell } from './run-command.js';
+import { provideMissingCertificate } from './server-certificate.js';
 import { inspectServer, type ServerCondition } from './server-condition.js';
 import { raiseLimits } from './standby-limits.js';
 import {
@@ -286,6 +287,7 @@ class LocalServerControl implements ServerControl {
       const setting = configuredSettings(this.#data);
       const dropped = programs === undefined ? null : dropMissingGate(this.#data, programs, setting);
       if (dropped !== null) this.#options.onNote?.(dropped);
+      provideMissingCertificate(this.#data, setting);
       // PostgreSQL itself reports what is wrong with a pg_wal that cannot be read or written.
       await completeForkSegment(this.#data).catch(() => undefined);
       await protectPendingWal(this.#data, this.#walLimitBytes);

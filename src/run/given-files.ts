@@ -1,8 +1,10 @@
 /** Reads and tries the settings and client rules that `pgkeeper run` was given. The two are judged apart. */
+
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from '../logging.js';
 import { readConfigurationFile } from '../process/configuration-file.js';
+import { namesOwnCertificate } from '../process/server-certificate.js';
 import { reservedNameProblem, sizeProblem } from '../settings/cluster/names.js';
 import { isOn } from '../settings/cluster/needs.js';
 import { testLoad } from '../settings/hba/test-load.js';
@@ -29,7 +31,7 @@ import {
 } from './node-files.js';
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
-import { namesOwnCertificate, provideCertificate, tlsSettingsFor } from './own-certificate.js';
+import { provideCertificate, tlsSettingsFor } from './own-certificate.js';
 import { lastingConninfo } from './peer-verification.js';
 import { reasonOf } from './tasks.js';
 

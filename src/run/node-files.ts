@@ -18,6 +18,7 @@ import { loadsGuardingGate, preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { bytesOfText } from '../process/raw-text.js';
 import { readFileOrEmpty } from '../process/read-file-or-empty.js';
+import { namesOwnCertificate } from '../process/server-certificate.js';
 import { configuredSettings } from '../process/start-configuration.js';
 import { riskWarnings } from '../settings/cluster/risks.js';
 import { isIncludeLine, setFileName } from '../settings/cluster/set-file.js';
@@ -36,7 +37,7 @@ import { parseBoolean } from '../text/setting-values.js';
 import { accessOf, storeAccess } from './access.js';
 import { officialVariable } from './official-variables.js';
 import type { RunOptions } from './options.js';
-import { namesOwnCertificate, provideCertificate, tlsSettingsFor } from './own-certificate.js';
+import { provideCertificate, tlsSettingsFor } from './own-certificate.js';
 import type { Peer } from './peer-list.js';
 import { poolsIn, withPools } from './pool/pool-setting.js';
 

@@ -1,13 +1,18 @@
 /** Gives a node a certificate unless the operator does. The cluster's certificate authority signs it once that exists. */
+
 import { chmodSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { withClient } from '../postgres/client/connect.js';
-import { parseCertificates } from '../postgres/client/end-dates.js';
-import { installAuthority, type KeyPair, readTlsFacts } from '../postgres/upkeep/authority.js';
-import { isCurrent, issueCertificate, newAuthority } from '../process/certificates.js';
-import { replaceFile } from '../process/files/durable.js';
-import { readFileOrEmpty } from '../process/read-file-or-empty.js';
+import { installAuthority, readTlsFacts } from '../postgres/upkeep/authority.js';
+import { newAuthority } from '../process/certificates.js';
 import { reloadBySignal } from '../process/reload.js';
+import {
+  namesOwnCertificate,
+  ownCertificateSettings,
+  renewCertificate,
+  serverCertificateName,
+  writeFirstCertificate,
+} from '../process/server-certificate.js';
 import { configuredSettings } from '../process/start-configuration.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
 import { workerLogin } from '../process/worker-login.js';
@@ -20,12 +25,10 @@ import type { Access, RunOptions } from './options.js';
 import { asSuperuser } from './superuser.js';
 import type { PeriodicTask } from './tasks.js';
 
-/** One file has the certificate and its key, so that one rename replaces both. */
-const fileName = 'pgkeeper.server.pem';
 /** The authority changes only if the operator drops it, or if a failover loses it at once. */
 const recheckMs = 30_000;
 
-const ownTlsSettings: SettingValues = { ssl: 'on', ssl_cert_file: fileName, ssl_key_file: fileName };
+const ownTlsSettings: SettingValues = { ssl: 'on', ...ownCertificateSettings };
 
 /**
  * `others` are the server's settings that `run` has not written. `join` has copied the master's to there, and the Helm
@@ -37,25 +40,20 @@ export function tlsSettingsFor(
   others: ReadonlyMap<string, string>,
 ): SettingValues {
   if ('ssl' in given) return {};
-  if (given['ssl_cert_file'] === fileName) return access === null ? { ssl: 'off' } : ownTlsSettings;
+  if (namesOwnCertificate(given['ssl_cert_file'])) return access === null ? { ssl: 'off' } : ownTlsSettings;
   const file = given['ssl_cert_file'] ?? others.get('ssl_cert_file');
-  const isFree = file === undefined ? parseBoolean(others.get('ssl') ?? 'off') !== true : file === fileName;
+  const isFree =
+    file === undefined ? parseBoolean(others.get('ssl') ?? 'off') !== true : namesOwnCertificate(file);
   return access !== null && isFree ? ownTlsSettings : {};
 }
 
-export const namesOwnCertificate = (file: string | undefined): boolean => file === fileName;
-
 const hostsOf = ({ self, tlsNames }: RunOptions): readonly string[] => [self.host, ...tlsNames];
-
-function writeCertificate(folder: string, options: RunOptions, authority: KeyPair | null): void {
-  const { certificate, key } = issueCertificate('pgkeeper node', hostsOf(options), authority);
-  replaceFile(join(folder, fileName), certificate + key);
-}
 
 /** Kubernetes' fsGroup makes the file writable for its group, and PostgreSQL then refuses it. */
 export function provideCertificate(folder: string, options: RunOptions): void {
-  if (existsSync(join(folder, fileName))) chmodSync(join(folder, fileName), 0o600);
-  else writeCertificate(folder, options, null);
+  const path = join(folder, serverCertificateName);
+  if (existsSync(path)) chmodSync(path, 0o600);
+  else writeFirstCertificate(folder, hostsOf(options));
 }
 
 export function authorityTask({ options, logger }: Run): PeriodicTask {
@@ -89,10 +87,8 @@ export function authorityTask({ options, logger }: Run): PeriodicTask {
       const session = { applicationName: 'pgkeeper run', connectTimeoutMs: 3000 };
       const facts = await withClient(workerLogin(dataDirectory), session, readTlsFacts).catch(() => null);
       if (facts === null) return;
-      const [present] = parseCertificates(readFileOrEmpty(join(dataDirectory, fileName)));
       const { authority } = facts;
-      if (authority !== null && !(present && isCurrent(present, hostsOf(options), authority))) {
-        writeCertificate(dataDirectory, options, authority);
+      if (authority !== null && (await renewCertificate(dataDirectory, hostsOf(options), authority))) {
         await reloadBySignal(dataDirectory);
         logger.info('this node has a new certificate, which clients can verify with: pgkeeper uri --ca');
       }

@@ -232,6 +232,12 @@ export const settingsTable = {
     '',
     "what join sets up on each new host: pool, backups, or both; pool includes the cluster's backups, and the workers keep their hosts' proxies current",
   ),
+  poolVerification: setting(
+    'pool_verification',
+    onOff,
+    'on',
+    "let the pools on hosts verify the servers, if those have certificates from the cluster's CA",
+  ),
   pgbouncer: setting(
     'pgbouncer',
     consoles,

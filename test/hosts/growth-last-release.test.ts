@@ -5,7 +5,14 @@ import pg from 'pg';
 import { until } from '../../src/testbed/until.js';
 import { packageFolder } from '../support/extension-files.js';
 import { type Growth, testGrowth } from '../support/growth.js';
-import { adapt, example, installByGuide, poolLogin, startPager } from '../support/guide-hosts.js';
+import {
+  adapt,
+  example,
+  installByGuide,
+  poolLogin,
+  startPager,
+  verifiesServers,
+} from '../support/guide-hosts.js';
 import { blocksOf, manualBlock } from '../support/manual.js';
 import { asPostgres } from '../support/packaged-cluster.js';
 import { lastRelease, releases } from '../support/released-program.js';
@@ -63,6 +70,7 @@ async function assertClosed({ cluster }: Growth) {
       assert.equal((await statusOf(host, path, given.token)).status, 200, `${path} of ${host.name}`);
     }
     assert.deepEqual(await leaksOn(host), [], host.name);
+    assert.ok(await verifiesServers(host), host.name);
     const client = new pg.Client({ ...poolLogin, host: host.host, ssl: { ca: given.ca } });
     await client.connect();
     await client.query('table orders limit 1').finally(() => client.end());
@@ -119,6 +127,11 @@ async function followNotes({ cluster, load }: Growth) {
 
   await follow(standbys[0], 'uri --ca');
   given.ca = await standbys[0].run('cat ~/pgkeeper-ca.crt');
+  const advice = (await master.run('pgkeeper check')).replace(/\s+/g, ' ');
+  assert.ok(advice.includes(manualBlock('upgrade.md', 'ssl_cert_file').trim()), advice);
+  await follow(standbys[0], 'ssl_cert_file');
+  for (const host of cluster.hosts)
+    await until(`the pool of ${host.name} verifies the servers`, () => verifiesServers(host), 60_000, 1000);
   const printed = await follow(standbys[0], 'uri --dashboard');
   given.token = /credentials: "(.+)"/.exec(printed)?.[1] ?? assert.fail(printed);
 

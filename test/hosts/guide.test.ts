@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import { until } from '../../src/testbed/until.js';
 import { prepareEmptyHost } from '../support/empty-hosts.js';
-import { adapt, passwordIn, poolLogin, startPager, typeOn } from '../support/guide-hosts.js';
+import { adapt, passwordIn, poolLogin, startPager, typeOn, verifiesServers } from '../support/guide-hosts.js';
 import { manualBlock, manualBlocks } from '../support/manual.js';
 import { debian, PackagedCluster } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
@@ -155,6 +155,7 @@ cluster.step('install', async (note) => {
   for (const host of cluster.hosts) {
     assert.match(await host.run('pgkeeper check'), /\b0 problems/);
     assert.deepEqual(await cluster.query(host, 'show data_checksums'), [{ data_checksums: 'on' }]);
+    assert.ok(await verifiesServers(host), host.name);
   }
 });
 
@@ -219,6 +220,7 @@ cluster.step("the master's host is lost, and replaced", async () => {
     await untilAlert(/healthy again/);
   });
   await untilEveryPoolWrites();
+  assert.ok(await verifiesServers(n3));
 });
 
 cluster.step('each daemon is killed in turn', async () => {

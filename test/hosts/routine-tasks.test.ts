@@ -161,10 +161,13 @@ step("certificates are renewed, and the pool's copy has a warning of its own", a
   for (const ca of ['first', 'second', 'third'])
     await n1.run(`cd /srv/share; ${newKey} -days 3650 -subj /CN=${ca} -keyout ${ca}.key -out ${ca}.crt`);
   await cluster.onAll((host) => issue(host, 'first', 20));
-  await cluster.onAll((host) => host.run('install -m 644 /srv/share/first.crt /etc/postgresql/root.crt'));
-  await typeOnEach(certificates, 'systemctl reload');
-  await type(n1, certificates, 'ssl_cert_file');
+  await cluster.onAll((host) => host.run('cp /srv/share/first.crt /root/new-ca.crt'));
   const { master } = await cluster.untilWhole();
+  await typeOnEach(certificates, 'uri --ca');
+  await type(master, certificates, 'UPDATE');
+  for (const words of ['--pooler --install', 'systemctl reload']) await typeOnEach(certificates, words);
+  await type(n1, certificates, 'ssl_cert_file');
+  await typeOnEach(certificates, '644 new-ca.crt');
   await master.run(`${asPostgres} psql -v ON_ERROR_STOP=1 <<'END'\n${example('tls.md', 'UPDATE')}\nEND`);
   await untilSound(/does not reach/);
   await type(n1, 'tls.md', 'replication_tls');

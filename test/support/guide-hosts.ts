@@ -55,3 +55,11 @@ export async function installByGuide(hosts: readonly SystemdHost[], exampleWith 
   for (const words of ['CREATE ROLE', 'PGPASSWORD']) await first.run(`set -e; cd\n${exampleWith(words)}`);
   return output;
 }
+
+/** Asks the running pool of that host. */
+export async function verifiesServers(host: SystemdHost): Promise<boolean> {
+  const password = `$(grep -o '"[^"]*"$' /etc/pgkeeper-proxy/userlist.txt | tr -d '"')`;
+  const login = `host=${host.host} port=6432 user=pgkeeper_pool dbname=pgbouncer`;
+  const shown = await host.run(`PGPASSWORD=${password} psql '${login}' -Atc 'show config'`);
+  return /^server_tls_sslmode\|verify-ca\|/m.test(shown);
+}

@@ -41,6 +41,7 @@ import { validatePools } from '../../settings/cluster/validate-pools.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
 import { parseBoolean } from '../../text/setting-values.js';
+import { type CertificateOptions, certificateEveryMs, keepCertificate } from './certificate-upkeep.js';
 import { addDefaultKeepalives, KeepalivesNotWritten } from './default-keepalives.js';
 import { HbaUpkeep } from './hba-upkeep.js';
 import type { Next } from './scheduler.js';
@@ -49,7 +50,7 @@ import type { Warnings } from './warnings.js';
 /** How soon a change that failed is tried again, and how soon missing tables are looked for again. */
 const retryMs = 10_000;
 
-export interface SettingsUpkeepOptions {
+export interface SettingsUpkeepOptions extends CertificateOptions {
   readonly settings: () => Settings;
   readonly sources: WorkerSources;
   readonly disk: Disk;
@@ -79,6 +80,7 @@ export class SettingsUpkeep {
   #isRecheckDue = false;
   /** The time of the reload after which the keepalives were last looked at. */
   #keepalivesAt = '';
+  #certificateDueAt = 0;
   /** While a run only writes again what the server has in force: the time of the server's last reload. */
   #inForceSince: string | null = null;
 
@@ -116,7 +118,25 @@ export class SettingsUpkeep {
     await this.#followSettings(client, stored).catch(failed('settings'));
     await this.#hba.follow(client, stored).catch(failed('hba'));
     await this.#addKeepalives(client, stored.loadedAt);
+    await this.#renewCertificate(client, stored.rows);
     return this.#hasChanged ? 'busy' : 'idle';
+  }
+
+  /** Its reload, too, must not come between the steps of a change. */
+  async #renewCertificate(client: pg.Client, rows: readonly SetLine[]): Promise<void> {
+    if (this.#hasChanged || performance.now() < this.#certificateDueAt) return;
+    this.#certificateDueAt = performance.now() + certificateEveryMs;
+    const { logger, warnings, onReload } = this.#options;
+    try {
+      if (await keepCertificate(client, changesOf(rows), this.#options)) {
+        logger.info("this node has a new certificate from the cluster's CA");
+        await reloadServer(client);
+        onReload();
+      }
+      warnings.clear('certificate');
+    } catch (error) {
+      warnings.warn('certificate', `could not renew this node's certificate: ${messageOf(error)}`);
+    }
   }
 
   async #addKeepalives(client: pg.Client, loadedAt: string): Promise<void> {
@@ -246,6 +266,8 @@ export class SettingsUpkeep {
     const [parameters, use] = [await readParameters(client), await readServerUse(client)];
     try {
       const directory = this.#directory();
+      // So no node gets the setting before it has the file.
+      await keepCertificate(client, changes, this.#options);
       return await validateChanges(changes, {
         client,
         directory,

@@ -22,6 +22,7 @@ import { planNodePool } from '../proxy/node-pool.js';
 import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../proxy/pool-module.js';
 import { hasNoClients } from './client-networks.js';
 import { planFirstBackups } from './first-backups.js';
+import { certificateSteps } from './first-certificate.js';
 import { type FirstSettings, firstSettings } from './first-settings.js';
 import {
   type HostSetupPlan,
@@ -103,7 +104,7 @@ export async function planFirstHost(
   await refuseGrownCluster(request, node);
   const host = { ...findLocalHost(options.dataDirectory), directory };
   const found = new Refusals();
-  const pool = parts.includes('pool') ? await found.gather(() => planPool(node, options)) : null;
+  const pool = parts.includes('pool') ? await found.gather(() => planPool(node, files, options)) : null;
   if (parts.includes('pool')) await found.gather(() => refuseMissingModule(node));
   if (given !== null) await found.gather(() => refuseMissingTool(host));
   found.complete({}, 'this init');
@@ -116,7 +117,7 @@ export async function planFirstHost(
     ...backups,
     parts,
     notes: [...request.notes, ...backups.notes, ...(pool?.notes ?? [])],
-    last: pool === null ? [] : [pool.step],
+    last: pool?.steps ?? [],
   };
 }
 
@@ -156,15 +157,18 @@ async function refuseMissingModule({ server, directory, login, forPools }: First
 }
 
 async function planPool(
-  { server, login, directory, networks, address }: FirstHost,
+  node: FirstHost,
+  files: SettingValues,
   { timeout }: FirstHostOptions,
-): Promise<{ readonly step: Step; readonly notes: readonly string[] }> {
+): Promise<{ readonly steps: readonly Step[]; readonly notes: readonly string[] }> {
+  const { server, login, directory, networks, address } = node;
   await refusePoolWithoutWorker(server);
   if (directory !== null && isRunning(directory.path)) {
     const source = await addressOfHost(address);
     await withSuperuser(directory, login, (session) => refuseLendingServer(session, 'this server', source));
   }
-  const clientNetworks = (await hasNoClients(directory, login)) ? networks : [];
+  const isUnused = await hasNoClients(directory, login);
+  const clientNetworks = isUnused ? networks : [];
   const { stepWith, notes } = await planNodePool({
     owner: login.owner,
     host: address,
@@ -182,5 +186,5 @@ async function planPool(
     );
     await step.run();
   };
-  return { step: { ...step, run }, notes };
+  return { steps: [...(isUnused ? certificateSteps(node, files, timeout) : []), { ...step, run }], notes };
 }

@@ -240,6 +240,7 @@ async function decide(
     dataDirectory,
     configFile,
     copies,
+    isRegistered: registered !== undefined,
     own: keptEntries(situation),
     given: request.settings,
   };

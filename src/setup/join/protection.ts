@@ -12,6 +12,7 @@ import { readFileRules } from '../../postgres/registry/hba.js';
 import { contentHere, type PathContent } from '../../process/authentication-files.js';
 import { type FileEntry, lastValue } from '../../process/configuration-file.js';
 import { hostsFileOf } from '../../process/hosts-file.js';
+import { namesOwnCertificate, namesThrowAwayCertificate } from '../../process/server-certificate.js';
 import { parseListenAddress } from '../../settings/http.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { parseBoolean, parseInteger } from '../../text/setting-values.js';
@@ -29,6 +30,7 @@ export interface NewNode {
   readonly dataDirectory: string;
   readonly configFile: string;
   readonly copies: boolean;
+  readonly isRegistered: boolean;
   /** The configuration that this host keeps. */
   readonly own: readonly FileEntry[];
   /** The values of --set. */
@@ -149,6 +151,20 @@ async function certificatesByHost(node: NewNode): Promise<Protection | null> {
   return plan === null ? null : { ...plan, settings: { ssl_sni: 'on', ...place } };
 }
 
+/** The value of `pgkeeper set` would replace this host's certificate, and the pools would not accept that one. */
+function refuseOtherCertificate({ source, own, given, isRegistered, configFile }: NewNode): void {
+  if (!namesOwnCertificate(clusterSettings(source.settings)['ssl_cert_file'])) return;
+  const file = given['ssl_cert_file'] ?? ((!isRegistered && lastValue(own, 'ssl_cert_file')) || null);
+  if (file === null || namesOwnCertificate(file) || namesThrowAwayCertificate(file)) return;
+  throw refused(
+    `this host would lose its certificate ${file}, because every node gets one from the cluster's CA`,
+    [
+      `To accept that, name no ssl_cert_file in ${configFile} or with --set.`,
+      'Or first move the cluster to your own certificates: see docs/rotate-certificates.md.',
+    ],
+  );
+}
+
 /** Keeps TLS on if this node has the files for it. Refuses a node that would lack what the cluster relies on. */
 async function tls(node: NewNode): Promise<Protection> {
   const { source, owner, given } = node;
@@ -166,6 +182,7 @@ async function tls(node: NewNode): Promise<Protection> {
       `Put that there, for the user ${owner.name}, or give another path with ${flags.join(' ')}.`,
     ]);
   };
+  refuseOtherCertificate(node);
   const byHost = await certificatesByHost(node);
   const usual = await filesFor(node, ['ssl_cert_file', 'ssl_key_file']);
   const identity = byHost !== null && missingOf(usual) !== '' ? [] : usual;

@@ -14,7 +14,7 @@ import { makeChange, validateSettingsOnNodes } from '../../cluster/requests/sett
 import { outcomesOf } from '../../cluster/requests/settings/outcome.js';
 import { formatConninfo, formatHostPort } from '../../core/formats/conninfo.js';
 import { pollUntil, readUntil } from '../../poll-until.js';
-import { beginSetting, readStoredSettings } from '../../postgres/registry/cluster-settings.js';
+import { beginSetting, type Changes, readStoredSettings } from '../../postgres/registry/cluster-settings.js';
 import { readHbaServer, readStoredRules } from '../../postgres/registry/hba.js';
 import { installAuthority, type KeyPair, readTlsFacts } from '../../postgres/upkeep/authority.js';
 import {
@@ -24,7 +24,9 @@ import {
   readPoolPassword,
 } from '../../postgres/upkeep/pool-login.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
+import { ownCertificateSettings } from '../../process/server-certificate.js';
 import type { Endpoint } from '../../proxy/haproxy-cfg.js';
+import { hasReplaceableCertificate, readServerTls } from '../../settings/cluster/server-tls.js';
 import { consolesSetting, splitConsoles } from '../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
@@ -57,18 +59,22 @@ export class ClusterChanges {
 
   /** Null resets the setting. */
   set(name: string, value: string | null): Promise<void> {
+    return this.#setAll({ [name]: value });
+  }
+
+  #setAll(changes: Changes): Promise<void> {
     return withAnswers(this.#master, 'set', async (answers) => {
-      await makeChange(this.#change(answers, name, value));
-      const rows = (await readStoredSettings(this.#master.client)).rows.filter((row) => row.name === name);
+      await makeChange(this.#change(answers, changes));
+      const rows = (await readStoredSettings(this.#master.client)).rows.filter((row) => row.name in changes);
       requireApplied(
-        name,
+        Object.keys(changes).join(' with '),
         outcomesOf(rows, (await answers.read()).nodes).flatMap(({ nodes }) => nodes),
       );
     });
   }
 
-  #change(answers: NodeAnswers, name: string, value: string | null): Parameters<typeof makeChange>[0] {
-    return { master: this.#master, answers, changes: { [name]: value }, timeoutMs: this.#timeoutMs };
+  #change(answers: NodeAnswers, changes: Changes): Parameters<typeof makeChange>[0] {
+    return { master: this.#master, answers, changes, timeoutMs: this.#timeoutMs };
   }
 
   /** Returns the errors of the workers that could not open their listener. */
@@ -114,6 +120,16 @@ export class ClusterChanges {
     return stored === authority.certificate ? [] : ['another command has just done that; repeat this one'];
   }
 
+  /** Returns false if the master's certificate may be the operator's. `authority` counts if the cluster has none. */
+  async certifyServers(authority: KeyPair): Promise<boolean> {
+    const { client } = this.#master;
+    if (!(await hasReplaceableCertificate(client, await readServerTls(client)))) return false;
+    const [why] = (await readTlsFacts(client))?.certificate ? [] : await this.installAuthority(authority);
+    if (why !== undefined) throw refused(`the cluster's certificate authority was not created: ${why}`);
+    await this.#setAll(ownCertificateSettings);
+    return true;
+  }
+
   /** Puts the lines above the shared rules. */
   addRules(lines: readonly string[]): Promise<void> {
     return withAnswers(this.#master, 'hba', async (answers) => {
@@ -140,7 +156,7 @@ export class ClusterChanges {
     );
     const value = [...others, conninfo].join('; ');
     const { nodes } = await withAnswers(this.#master, 'set', (answers) =>
-      validateSettingsOnNodes(this.#change(answers, consolesSetting, value)),
+      validateSettingsOnNodes(this.#change(answers, { [consolesSetting]: value })),
     );
     const obstacles = byMessage(nodes, ({ away, report }) => {
       if (away !== null) return [`the node ${away}`];

@@ -31,7 +31,7 @@ import { safeSettings } from '../../proxy/pool-safety.js';
 import { splitConsoles } from '../../settings/pgbouncer.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
-import type { Inspection } from './inspect.js';
+import { type Inspection, trustedByPool } from './inspect.js';
 import { includeLine, type ManagedFiles, managedFiles, withIncluded } from './managed/worker-files.js';
 import type { ProxyRequest } from './options.js';
 import { type PoolCertificate, poolCertificateFor } from './pool-certificate.js';
@@ -97,7 +97,7 @@ export function planFiles(
       ? null
       : managedFiles(request, found, {
           pools: poolCountOf(request, found, saved),
-          serverCa: found.serverCa ?? '',
+          serverCa: trustedByPool(found),
         });
   const heading = [managed === null ? writtenBy : `${proxyMark}. Run it with --install to change an option.`];
   const entryHost = managed === null ? entryHostFor(bind) : poolEntryHost;
@@ -264,7 +264,7 @@ function tlsOf(
   found: Inspection,
   contents: Map<string, string>,
 ): NonNullable<Written['pool']>['tls'] {
-  const [{ folder }, { facts, serverCa }] = [request, found];
+  const [{ folder }, { facts }, serverCa] = [request, found, trustedByPool(found)];
   const files = { certFile: join(folder, 'pool.crt'), keyFile: join(folder, 'pool.key') };
   const { certificate, key, ...origin } = poolCertificateFor(request, found, files);
   contents.set('pool.crt', certificate).set('pool.key', key);

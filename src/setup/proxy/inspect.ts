@@ -12,6 +12,7 @@ import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { type RuleFacts, workerRolesOf } from '../../proxy/client-rules.js';
 import type { Endpoint, ProxyNode } from '../../proxy/haproxy-cfg.js';
 import { type Capacity, readCapacity } from '../../proxy/pool-capacity.js';
+import { readPoolAuthority, verifyingConninfos } from '../../settings/cluster/server-tls.js';
 import { isLoopback, parseAddress } from '../../settings/hba/addresses.js';
 import { interfacesOfHost, resolveAddresses } from '../../settings/hba/known-logins.js';
 import { formatLocation, ruleOfRow } from '../../settings/hba/rules.js';
@@ -39,6 +40,8 @@ export interface Inspection extends ProxyNodes, HostNames {
   readonly password: string | null | undefined;
   /** The certificates by which the workers verify the servers, or ''. Null if they do not verify them. */
   readonly serverCa: string | null;
+  /** The certificate of the cluster's CA if the pool is to verify the servers with it, or else ''. */
+  readonly clusterCa: string;
   /** Signs the pool's certificate. Null if the cluster has none, or if this role may not read its key. */
   readonly authority: KeyPair | null;
   /** The cluster has none, and this command may get a superuser's session on the master. */
@@ -68,10 +71,7 @@ export async function inspectCluster(
   const times = cluster.nodes
     .flatMap((node) => answered(node)?.workerSettings ?? [])
     .map(({ keepaliveTimeMs, keepaliveCount }) => keepaliveTimeMs * keepaliveCount);
-  const conninfos = cluster.registry.nodes.flatMap(({ kind, conninfo }) =>
-    kind === 'node' ? [conninfo] : [],
-  );
-  const verifying = conninfos.filter((one) => keywordOf(one, 'sslmode')?.startsWith('verify-'));
+  const verifying = verifyingConninfos(cluster.registry);
   const authorities = new Set(verifying.map((one) => parseCertificates(keywordOf(one, 'sslrootcert') ?? '')));
   const { client } = session;
   try {
@@ -106,6 +106,7 @@ export async function inspectCluster(
       authority: tls?.authority ?? null,
       mayCreateAuthority: tls !== undefined && !tls?.certificate && (isMaster || password === undefined),
       serverCa: verifying.length === 0 ? null : [...authorities].join('\n').trim(),
+      clusterCa: request.poolPort === null ? '' : await readPoolAuthority(client),
     };
   } catch (error) {
     throw sqlFailure(
@@ -113,6 +114,11 @@ export async function inspectCluster(
       "Connect as a superuser or as the workers' role, which may read the client rules.",
     );
   }
+}
+
+/** All that a pool trusts, or '' if it verifies nothing. `ofNodes` takes the place of `serverCa`. */
+export function trustedByPool({ serverCa, clusterCa }: Inspection, ofNodes = serverCa ?? ''): string {
+  return ofNodes.includes(clusterCa) ? ofNodes : `${ofNodes}\n${clusterCa}`.trim();
 }
 
 /** The registry names the file and root may read it, so nothing but certificates is taken. */

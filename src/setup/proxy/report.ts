@@ -90,7 +90,7 @@ function warningsOf({ request, found, outcome, written: { pool, copies } }: Resu
         `PgBouncer runs as ${pool.user.name}, who cannot read ${userlist}; let that user enter the directory, or name another with --out`,
       );
   }
-  if (pool !== null && found.serverCa === '')
+  if (pool !== null && found.serverCa === '' && found.clusterCa === '')
     texts.push(
       "the workers verify the servers' certificates, but the pool does not: their sslrootcert cannot be read here; run this on a node",
     );

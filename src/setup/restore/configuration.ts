@@ -13,6 +13,7 @@ import { resolveDataPath } from '../../process/data-directory.js';
 import { replaceFile } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
 import { bytesOfText } from '../../process/raw-text.js';
+import { provideMissingCertificate } from '../../process/server-certificate.js';
 import { isOn } from '../../settings/cluster/needs.js';
 import {
   formatSetFile,
@@ -108,8 +109,9 @@ export async function configureNode(
   const { entries } = directoryAt(dataDirectory).contents;
   const gate = planGate({ dataDirectory, binDirectory }, entries, {});
   write({ ...completion(entries, restored, options), ...gate.settings });
-  if (dropMissingGate(dataDirectory, binDirectory, settingsInFiles(dataDirectory, configFile)) !== null)
-    notes.push(gateMissingNote);
+  const setting = settingsInFiles(dataDirectory, configFile);
+  if (dropMissingGate(dataDirectory, binDirectory, setting) !== null) notes.push(gateMissingNote);
+  provideMissingCertificate(dataDirectory, setting);
   notes.push(...gate.notes, ...(isSupervised() ? [] : gate.advice), ...writeRules(ready, restored));
   const next = valuesWith(directoryAt(dataDirectory), {}, new Map());
   const problems = await startProblems(

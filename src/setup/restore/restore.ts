@@ -20,6 +20,7 @@ import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { recordedFormatSettings } from '../../process/format-settings.js';
 import { withPrivateServer, withSocketFolder } from '../../process/private-server.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { serverCertificateName } from '../../process/server-certificate.js';
 import { claimDataDirectory, releaseDataDirectory } from '../../process/single-worker.js';
 import { writeFirstOptions } from '../../process/start-configuration.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
@@ -62,7 +63,7 @@ export interface RestoreRequest {
   readonly nodeName: string;
   /** --reuse-repository. A run without it must never go on with a server that archives. */
   readonly continues?: boolean;
-  /** With the key of the old cluster's certificate authority, a copy could pose as that cluster's pools. */
+  /** With the key of the old cluster's certificate authority, a copy could pose as that cluster's pools and servers. */
   readonly keepsAuthority?: boolean;
   /** `entries` are those of a configuration outside the data directory. */
   readonly target: CloneTarget;
@@ -304,8 +305,10 @@ async function detach(
     await server.untilUp(place.signal);
     const conninfoOf = (dbname: string): string => server.conninfo(user, dbname);
     const registry = await resetRegistry(conninfoOf, login, password, continues !== true);
-    if (keepsAuthority !== true)
+    if (keepsAuthority !== true) {
       await withSession(conninfoOf(registry.dbname), ({ client }) => client.query(authorityRemoval));
+      removeEntry(join(place.folder, serverCertificateName));
+    }
     return registry;
   });
 }

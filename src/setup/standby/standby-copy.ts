@@ -13,6 +13,7 @@ import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { removeEntry } from '../../process/files/durable.js';
 import { dropMissingGate, gateMissingNote, settingsInFiles } from '../../process/gate-library.js';
 import { knownNodes } from '../../process/known-nodes.js';
+import { provideMissingCertificate } from '../../process/server-certificate.js';
 import {
   environmentBeside,
   serverEnvironment,
@@ -98,6 +99,7 @@ export async function copyStandby(
         const setting = settingsInFiles(folder, target.configFile ?? join(folder, 'postgresql.conf'));
         if (dropMissingGate(folder, plan.binDirectory, setting) !== null)
           printStderr(`note: ${gateMissingNote}`);
+        provideMissingCertificate(folder, setting);
       },
     });
   } catch (error) {

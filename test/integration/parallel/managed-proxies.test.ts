@@ -1,4 +1,5 @@
 /** The worker keeps its host's real HAProxy and PgBouncer current. A script stands in for systemd. */
+
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ import { makeCertificates } from '../../support/certificates.js';
 import { program } from '../../support/command-line.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { ProxyHost } from '../../support/proxy-host.js';
+import { setOwnCertificate } from '../../support/server-certificate.js';
 import { installation } from '../../support/setup-host.js';
 import { whyMissing } from '../../support/shipped-config.js';
 
@@ -334,6 +336,45 @@ describe('managed proxies', {
       statSync(local.server.dataDirectory).uid,
     );
   });
+
+  cluster.step(
+    "the pool follows the servers to the cluster's CA and away from it, and no client notices",
+    async () => {
+      const operators = ['set', `ssl_cert_file=${tls}/server.crt`, `ssl_key_file=${tls}/server.key`];
+      const roots = join(tls, 'both.crt');
+      const untilMode = (mode: string) =>
+        untilFile(workerFiles.poolSettings, new RegExp(`^server_tls_sslmode = ${mode}$`, 'm'));
+      const verifyNodes = async (options: string) => {
+        await master.server.query(`update pgkeeper.node_info set conninfo = conninfo || $1`, [` ${options}`]);
+        await cluster.untilSettled('n1');
+      };
+      await underLoad(async () => {
+        await cluster.run(master, ...setOwnCertificate);
+        await untilMode('verify-ca');
+        const authority = await cluster.run(master, 'uri', '--ca');
+        assert.equal(host.read(workerFiles.serverCa)?.trim(), authority.trim());
+        assert.doesNotMatch(await run(0, ['check']), /not verify the servers/);
+        assert.match(await run(4, operators), /would turn their clients away/);
+
+        // Root's file now verifies too, and the worker's overrides it.
+        await run(0, ['proxy-config', '--install']);
+        await cluster.run(master, 'set', 'pg_keeper.pool_verification=off');
+        await cluster.run(master, ...operators);
+        await untilMode('(require|prefer)');
+        await run(0, ['proxy-config', '--renew-pools']);
+        await cluster.run(master, ...setOwnCertificate, 'pg_keeper.pool_verification=on');
+        await untilMode('verify-ca');
+
+        writeFileSync(roots, authority + readFileSync(join(tls, 'ca.crt'), 'utf8'));
+        await verifyNodes(`sslmode=verify-ca sslrootcert=${roots}`);
+        await run(0, ['proxy-config', '--install']);
+        await cluster.run(master, ...operators);
+        await run(0, ['proxy-config', '--renew-pools']);
+        await queryOnce({ ssl: { rejectUnauthorized: false } });
+        assert.doesNotMatch(await run(0, ['check']), /not verify the servers/);
+      });
+    },
+  );
 
   cluster.step(
     "the pool follows the nodes' CA file, and the end of its own certificate is a finding",

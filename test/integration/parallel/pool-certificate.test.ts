@@ -1,10 +1,12 @@
 /** Clients verify every pool of `proxy-config` with the output of `pgkeeper uri --ca`, and a pool verifies the servers. */
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { promisify } from 'node:util';
+import { withClient } from '../../../src/postgres/client/connect.js';
 import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
@@ -14,6 +16,7 @@ import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';
 import { FalseServer } from '../../support/false-server.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
+import { makeThrowAwayCertificate, setOwnCertificate } from '../../support/server-certificate.js';
 import { installation } from '../../support/setup-host.js';
 import { whyMissing } from '../../support/shipped-config.js';
 
@@ -76,9 +79,7 @@ describe("the pools' certificates", {
     for (const name of ['n1', 'n2'])
       settingsOf[name] = {
         'pg_keeper.http_listen': `${host}:${await freePort(host)}`,
-        ssl: 'on',
-        ssl_cert_file: join(tls, 'server.crt'),
-        ssl_key_file: join(tls, 'server.key'),
+        ...makeThrowAwayCertificate(freshFolder(tls, name)),
       };
     await cluster.create();
     await cluster.node('n1').server.query(`create role app login password 'app'`);
@@ -132,25 +133,126 @@ describe("the pools' certificates", {
     assert.equal((await promisify(execFile)(join(installation.binDirectory, 'psql'), psql)).stdout, 't\n');
   });
 
-  cluster.step('check names a pool that would give its password away, until its fix', async () => {
-    const finding = `WARNING the pool ${host}:${first.pool.port} does not verify the servers' certificates[^>]*->`;
-    const command = "as root on each pool's host[^:]*: pgkeeper proxy-config --pooler --install";
+  const finding = (): string =>
+    `WARNING the pool ${host}:${first.pool.port} does not verify the servers' certificates[^>]*->`;
+  const command = "as root on each pool's host[^:]*: pgkeeper proxy-config --pooler --install";
+  const assertLeak = async (): Promise<void> => {
     const password = passwordInUserlist(readFileSync(join(first.folder, 'userlist.txt'), 'utf8'));
     assert.ok(password);
-    assert.match(await check(), new RegExp(`${finding} let the nodes verify each other.*Then, ${command}`));
     assert.ok((await answersToFalseServer(/\0/)).includes(password));
-
-    await cluster
+  };
+  const assertServersVerified = async (): Promise<void> => {
+    for (const { conninfo } of await cluster
       .node('n1')
-      .server.query(
-        `update pgkeeper.node_info set conninfo = conninfo || ' sslmode=verify-ca sslrootcert=${tls}/ca.crt'`,
+      .server.query('select conninfo from pgkeeper.node_info')) {
+      assert.match(String(conninfo), /channel_binding=require/);
+      const verifying = `${conninfo} sslmode=verify-full sslrootcert=${tls}/pools.crt`;
+      await withClient(verifying, { applicationName: 'test', connectTimeoutMs: 10_000 }, (client) =>
+        client.query('select'),
       );
-    await cluster.untilSettled('n1');
-    assert.match(await check(), new RegExp(`${finding} ${command}`));
+    }
+  };
+  const attempt = async (...args: readonly string[]): Promise<string> => {
+    const { code, text } = await cluster.attempt(cluster.node('n1'), ...args);
+    return `${code} ${text}`;
+  };
 
+  cluster.step(
+    "with Debian's certificates, check names the command that keeps the password from a false server",
+    async () => {
+      const [n1, n2] = [cluster.node('n1'), cluster.node('n2')];
+      assert.match(
+        await check(),
+        new RegExp(`${finding()} give the servers[^>]*: pgkeeper ${setOwnCertificate.join(' ')}`),
+      );
+      await assertLeak();
+
+      await n2.worker.stop();
+      assert.match(await attempt(...setOwnCertificate), /^4 .*n2 .*every node must make its certificate/);
+      n2.worker.start();
+      await cluster.untilSettled('n1');
+      await cluster.run(n1, ...setOwnCertificate);
+      assert.match(await check(), new RegExp(`${finding()} ${command}`));
+
+      await first.configure(conninfoOf('n1'));
+      assert.equal(await answersToFalseServer(/certificate verify failed/), '');
+      await assertVerified(first);
+      assert.doesNotMatch(await check(), /not verify the servers|PgBouncer/);
+      await assertServersVerified();
+      for (const name of ['n2', 'n1']) {
+        await until(
+          'a switchover would pass',
+          async () => (await attempt('switchover', name, '--dry-run')).startsWith('0'),
+          60_000,
+          1000,
+        );
+        await cluster.run(n1, 'switchover', name);
+        await cluster.untilSettled(name);
+        await assertVerified(first);
+      }
+    },
+  );
+
+  cluster.step("after the manual's steps, the servers and the pool have a new CA", async () => {
+    assert.match(await attempt('set', 'pg_keeper.pool_verification=off'), /^0/);
+    await first.configure(conninfoOf('n1'));
+    await cluster.node('n1').server.query('drop schema pgkeeper_tls cascade');
+    await first.configure(conninfoOf('n1'), '--apply');
+    const { out } = await until('n2 has the new CA', async () => {
+      const outcome = await printCa();
+      return outcome.code === 0 && outcome.out !== readFileSync(join(tls, 'pools.crt'), 'utf8')
+        ? outcome
+        : null;
+    });
+    writeFileSync(join(tls, 'pools.crt'), out);
+    await until(
+      'the servers have new certificates',
+      () => assertServersVerified().then(() => true),
+      60_000,
+      500,
+    );
+    assert.match(await attempt('set', '--reset=pg_keeper.pool_verification'), /^0/);
     await first.configure(conninfoOf('n1'));
     assert.equal(await answersToFalseServer(/certificate verify failed/), '');
     await assertVerified(first);
-    assert.doesNotMatch(await check(), /not verify the servers|PgBouncer/);
   });
+
+  cluster.step('set takes that certificate away only when no pool depends on it', async () => {
+    const own = ['set', '--timeout=10s', `ssl_cert_file=${tls}/server.crt`, `ssl_key_file=${tls}/server.key`];
+    for (const args of [own, ['set', '--reset=ssl_cert_file', '--reset=ssl_key_file']])
+      assert.match(await attempt(...args), /^4 .*would turn their clients away.*pool_verification=off/);
+    assert.match(await attempt('set', 'pg_keeper.pool_verification=off'), /^0/);
+    assert.match(await attempt(...own), /^4 .*would turn their clients away.*proxy-config/);
+    await first.configure(conninfoOf('n1'));
+    await assertLeak();
+    assert.match(
+      await check(),
+      new RegExp(`${finding()} [^>]*: pgkeeper set pg_keeper.pool_verification=on`),
+    );
+    assert.match(await attempt(...own), /^0/);
+    await assertVerified(first);
+  });
+
+  cluster.step(
+    "with the operator's certificates, check says to let the nodes verify each other",
+    async () => {
+      assert.match(
+        await check(),
+        new RegExp(`${finding()} let the nodes verify each other.*Then, ${command}`),
+      );
+
+      await cluster
+        .node('n1')
+        .server.query(
+          `update pgkeeper.node_info set conninfo = conninfo || ' sslmode=verify-ca sslrootcert=${tls}/ca.crt'`,
+        );
+      await cluster.untilSettled('n1');
+      assert.match(await check(), new RegExp(`${finding()} ${command}`));
+
+      await first.configure(conninfoOf('n1'));
+      assert.equal(await answersToFalseServer(/certificate verify failed/), '');
+      await assertVerified(first);
+      assert.doesNotMatch(await check(), /not verify the servers|PgBouncer/);
+    },
+  );
 });

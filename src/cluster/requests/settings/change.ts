@@ -8,6 +8,7 @@ import {
   readStoredSettings,
   storeChanges,
 } from '../../../postgres/registry/cluster-settings.js';
+import { namesOwnCertificate } from '../../../process/server-certificate.js';
 import { standbyNames } from '../../../settings/cluster/names.js';
 import { parseListenAddress } from '../../../settings/http.js';
 import { CommandFailure, exitCodes } from '../../../terminal/exit-codes.js';
@@ -21,6 +22,7 @@ import { refuseAbsentNodes, validateOnNodes } from '../change-procedure.js';
 import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../node-answers.js';
 import { tokenObstacles } from './http-token.js';
 import { nodesIn, outcomesOf, whySilent } from './outcome.js';
+import { refuseLockedOutPools } from './pool-trust.js';
 import { retakeVotes } from './retake-votes.js';
 import {
   changesTiming,
@@ -44,6 +46,7 @@ export interface Change {
 /** Returns warnings. */
 export async function makeChange(given: Change): Promise<readonly string[]> {
   const checked = await validateSettingsOnNodes(given);
+  await refuseLockedOutPools(given.master.client, checked.cluster.registry, given.changes, given.timeoutMs);
   const change = await withToken(given, checked);
   const warnings: string[] = [];
   if (changesTiming(change.changes)) warnings.push(...(await changeTiming(change, checked.nodes)));
@@ -75,10 +78,17 @@ const subject = 'the change';
 const timingRule =
   'T and lease_ttl change only with every node present, because one that returns with the old values is unsafe';
 
+const certificateRule =
+  'every node must make its certificate before the pools demand it; bring that node back or remove it';
+
 /** Has every worker check the change, and refuses it if one objects. */
 export async function validateSettingsOnNodes(change: Change): Promise<Answers> {
   const { answers, changes } = change;
-  const whyAllNodes = changesTiming(changes) ? timingRule : null;
+  const whyAllNodes = changesTiming(changes)
+    ? timingRule
+    : namesOwnCertificate(changes['ssl_cert_file'])
+      ? certificateRule
+      : null;
   const before = await answers.read();
   refuseAbsentNodes(before, subject, whyAllNodes);
   const ofZones = zoneModeProblems(before.cluster, changes);

@@ -2,6 +2,7 @@
  * Keeps the files of this host's managed proxies current. It watches what they depend on, and runs `update-proxies` after
  * a change. That is a process of its own, because it polls the cluster and starts programs, which must not delay the lease.
  */
+
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
@@ -26,6 +27,7 @@ import {
   updateTopic,
   workerFiles,
 } from '../../../proxy/managed.js';
+import { readPoolAuthority } from '../../../settings/cluster/server-tls.js';
 import type { Settings } from '../../../settings/settings.js';
 import { runtimePath } from '../../../terminal/runtime-path.js';
 import type { Worker } from '../../../worker/worker.js';
@@ -173,8 +175,8 @@ export class ProxyUpdates {
   /** The pool also serves clients while this node's own server is down, and the worker then knows no master. */
   async #readInputs(withSession: WithSession): Promise<string | undefined> {
     const { nodeName, ownConninfo, server, situation, sessionOnMaster, masterConninfo } = this.#options;
-    const read = async (client: pg.Client): Promise<string | undefined> =>
-      (await queryRows<{ inputs: string }>(client, inputsSql, [inputSettings]))[0]?.inputs;
+    const read = async (client: pg.Client): Promise<string> =>
+      `${(await queryRows<{ inputs: string }>(client, inputsSql, [inputSettings]))[0]?.inputs} ${await readPoolAuthority(client)}`;
     const { isMaster, isServing } = situation();
     const known = isServing ? masterConninfo() : null;
     const master = isMaster ? ownConninfo : (known ?? (await findMaster(server.nodes(), nodeName)).conninfo);

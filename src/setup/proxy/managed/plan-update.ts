@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import type { Session } from '../../../cluster/connection/session.js';
 import { workerStateOf } from '../../../cluster/polls/cluster-poll.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
+import { parseCertificates } from '../../../postgres/client/end-dates.js';
+import { isOwnAuthority } from '../../../process/certificates.js';
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import type { ProxyNode } from '../../../proxy/haproxy-cfg.js';
 import { workerFiles } from '../../../proxy/managed.js';
@@ -12,7 +14,7 @@ import { iniSettings } from '../../../proxy/pool-reload.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { consoleAt } from '../changes.js';
 import { poolCountOf } from '../files.js';
-import { type Inspection, inspectCluster, registeredCluster } from '../inspect.js';
+import { type Inspection, inspectCluster, registeredCluster, trustedByPool } from '../inspect.js';
 import { listenAddressOf } from '../install/own-address.js';
 import { consoleLogin, reachableHost } from '../install/running-pool.js';
 import { findMasterLogin, type MasterLogin } from '../install/verify.js';
@@ -68,7 +70,7 @@ export async function planUpdate(conninfo: string, request: ProxyRequest, saved:
   if (stricter !== null && !rootsIni.includes('connect_query=')) throw new Error(stricter);
   const files = managedFiles(request, found, {
     pools: poolCountOf(request, found, saved),
-    serverCa: iniSettings(rootsIni).has('server_tls_ca_file') ? currentServerCa(request, found) : '',
+    serverCa: trustedByPool(found, operatorsCa(request, found, rootsIni)),
   });
   const host = reachableHost(await listenAddressOf(request.bind, null));
   const console = request.poolPort === null ? null : consoleAt({ host, port: request.poolPort });
@@ -91,10 +93,25 @@ export async function planUpdate(conninfo: string, request: ProxyRequest, saved:
   };
 }
 
-/** While the nodes' own file cannot be read, the pool keeps the certificates that it has. */
-function currentServerCa({ folder }: ProxyRequest, { serverCa }: Inspection): string {
+/**
+ * A pool that verifies nothing begins to use the operator's CA only when root says so. While the nodes' own file cannot
+ * be read, the pool keeps the operator's certificates that it has.
+ */
+function operatorsCa(
+  { folder }: ProxyRequest,
+  { serverCa, clusterCa }: Inspection,
+  rootsIni: string,
+): string {
+  if (clusterCa !== '' && serverCa === null) return '';
+  const inis = [rootsIni, `[pgbouncer]\n${readFileOrEmpty(workerFiles.poolSettings)}`];
+  if (clusterCa === '' && !inis.some((ini) => iniSettings(ini).has('server_tls_ca_file'))) return '';
+  const present = readFileOrEmpty(workerFiles.serverCa) || readFileOrEmpty(join(folder, 'servers.crt'));
   return (
-    serverCa || (readFileOrEmpty(workerFiles.serverCa) || readFileOrEmpty(join(folder, 'servers.crt'))).trim()
+    serverCa ||
+    parseCertificates(present)
+      .filter((one) => !isOwnAuthority(one))
+      .join('')
+      .trim()
   );
 }
 
