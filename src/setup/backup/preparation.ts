@@ -19,7 +19,7 @@ import { asWorker, findLocalHost, type LocalHost, placeOf, refuseMissingLogin } 
 import { type NodeFacts, type Survey, surveyNodes } from './nodes.js';
 import { hostNotes, type OpenedRepository, openRepository, refuseUnwritableFile } from './open-repository.js';
 import { chooseRepository, confirmPassphrase, type GivenRepository } from './repository-choice.js';
-import type { RepositoryFlags } from './s3-options.js';
+import { type RepositoryFlags, refuseMisreadPassphrase } from './s3-options.js';
 import { archives, planSettings, refuseOtherArchiver, type SettingsPlan } from './settings.js';
 import { sharingRemote } from './sharing.js';
 
@@ -93,6 +93,7 @@ export async function prepareSetup(options: SetupOptions, given: GivenRepository
   const text = file.text ?? wholeText(config);
   const others = (nodes ?? []).filter((node) => node !== own);
   const hasStanza = state.systemIdentifier !== null;
+  if (nodes !== null && !hasStanza) refuseMisreadPassphrase(optionsOf(text));
   const alike =
     store instanceof RepositoryFolder
       ? others.filter((node) => isSetUp(node, repository))

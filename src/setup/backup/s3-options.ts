@@ -48,12 +48,33 @@ export function normalEndpoint(given: string): string | null {
   return `${isPlain ? scheme : ''}${host}${port === undefined || (port === '443' && !isPlain) ? '' : `:${port}`}`;
 }
 
+const isQuoted = (value: string): boolean => /^(["'“„‘]).*["'”“’]$/.test(value);
+const hasComment = (value: string): boolean => /\s[#;]/.test(value);
+
+/** Only for a new repository: an existing one may have been encrypted with such a passphrase. */
+export function refuseMisreadPassphrase(options: Options): void {
+  const passphrase = options.get(passphraseOption) ?? '';
+  const cause =
+    (hasComment(passphrase) && 'has a comment, which pgBackRest would take as part of the passphrase') ||
+    (isQuoted(passphrase) && 'has quotes, which pgBackRest would take as part of the passphrase') ||
+    (/^(<?passphrase>?|\.\.\.)$/i.test(passphrase) && "is the manual's placeholder") ||
+    (/^\$(\{\w+\}|\(.*\))$/.test(passphrase) && 'is written for a shell, and no shell reads it');
+  if (cause !== false)
+    throw wrongUsage(`${passphraseOption} ${cause}; nothing was changed`, [
+      'Write only the passphrase behind the equals sign. To make one: openssl rand -base64 48',
+    ]);
+}
+
 function normalValue(option: string, value: string, source: string): string {
   if (value === '') throw wrongUsage(`${source} is empty`);
   if (/[\p{Cc}\ufffd]/u.test(value))
     throw wrongUsage(`${source} must be UTF-8 text without control characters`);
-  // A repository may have been encrypted with such a passphrase.
-  if (/^(["']).*\1$/.test(value) && option !== passphraseOption)
+  if (option === passphraseOption) return value;
+  if (hasComment(value))
+    throw wrongUsage(
+      `${source}: put the comment on a line of its own, because pgBackRest takes it as part of the value`,
+    );
+  if (isQuoted(value))
     throw wrongUsage(`${source}: leave out the quotes, because pgBackRest takes them as part of the value`);
   if (/^repo1-storage-ca-(file|path)$/.test(option)) return resolve(value);
   if (option !== endpointOption) return value;

@@ -4,7 +4,7 @@ import { passphraseOption } from './config-text.js';
 const hints: readonly (readonly [RegExp, string])[] = [
   [
     /cannot be decrypted/,
-    `Give the ${passphraseOption} with which the repository was made. Every host that uses it has that in pgBackRest's file.`,
+    `Give the ${passphraseOption} with which the repository was made. Every host that uses it has that in pgBackRest's file. If its line had quotes or a comment back then, they are part of the passphrase: write the whole line as it was.`,
   ],
   [
     /expected protocol 'https'|wrong version number|packet length too long/,

@@ -3,7 +3,7 @@ import { readIdentity } from '../../process/control-file.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { type HostConfig, readHostConfig, wholeText } from '../backup/config-file.js';
-import { leadsTo, originOf, parseConfig } from '../backup/config-text.js';
+import { leadsTo, optionsOf, originOf, parseConfig } from '../backup/config-text.js';
 import { isUsersConfig, planFile } from '../backup/decision.js';
 import { RepositoryFolder } from '../backup/folder.js';
 import { type LocalHost, refuseMissingLogin } from '../backup/local-host.js';
@@ -12,6 +12,7 @@ import type { RepositoryState } from '../backup/pgbackrest.js';
 import type { HostPlan } from '../backup/preparation.js';
 import { RemoteRepository } from '../backup/remote-repository.js';
 import { chooseRepository, confirmPassphrase, type GivenRepository } from '../backup/repository-choice.js';
+import { refuseMisreadPassphrase } from '../backup/s3-options.js';
 import { archives } from '../backup/settings.js';
 import { hostSteps, orRollBack, stanzaSteps } from '../backup/steps.js';
 import { verifyArchive } from '../backup/verify-archive.js';
@@ -52,6 +53,7 @@ export async function planFirstBackups(node: FirstNode, given: GivenRepository):
   refuseUsed(repository, state, systemIdentifier, isOwn);
   const file = planFile({ place, storage, config, state, recorded, nodes: [] });
   refuseUnwritableFile(config, file, owner);
+  if (state.systemIdentifier === null) refuseMisreadPassphrase(optionsOf(file.text ?? wholeText(config)));
   if (directory !== null && isRunning(dataDirectory) && !isUsersConfig(config))
     await refuseMissingLogin(host, directory);
   if (chosen.isTyped && state.systemIdentifier === null) await confirmPassphrase(chosen);

@@ -30,7 +30,7 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
   const restored = new SetupHost(folder, 'r1');
   const [s3, otherS3] = [new S3Server(folder), new S3Server(folder, 'other-s3')];
   const url = `s3://${s3.bucket}/shop`;
-  const passphrase = `it's a $ecret\\ #1 = ü`;
+  const passphrase = `it's a $ecret\\#1 = ü`;
   const hidden = [s3.key, s3.secret, passphrase];
   const pgkeeper = `${shellWord(process.execPath)} ${shellWord(program)}`;
   const oneBackup = ['repo1-retention-full-type=count', 'repo1-retention-full=1'];
@@ -130,6 +130,11 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
       setUp(n1, ...place(), ...secrets({ 's3-keys': 'x' })),
       2,
       /does not know the option repo1-s3-keys/,
+    );
+    await fails(
+      setUp(n1, ...place(), ...secrets({ 'cipher-pass': 'abc  # in the safe' })),
+      2,
+      /has a comment/,
     );
     await fails(setUp(n1, ...place()), 2, /no terminal.*--secrets-file/s);
     await fails(onTerminal(n1, [...hidden, 'a typing error']), 2, /the two passphrases differ/);

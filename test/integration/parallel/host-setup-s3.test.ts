@@ -27,7 +27,7 @@ describe('one command for each host, on S3', {
   const { n1, n2, folder } = cluster;
   const s3 = new S3Server(folder);
   const url = `s3://${s3.bucket}/shop`;
-  const passphrase = `it's a $ecret #1`;
+  const passphrase = `it's a $ecret#1`;
   const joins = (...more: string[]): Promise<Outcome> =>
     cluster.join(n2, '-D', etc(n2), '--s3-ca-file', s3.caFile, ...more);
 
@@ -66,6 +66,7 @@ describe('one command for each host, on S3', {
     const init = (...more: string[]): Promise<Outcome> =>
       cluster.init('-D', etc(n1), '--restart', ...place, ...more);
     await fails(init(), 2, /no terminal to ask on/);
+    await fails(init(...secrets({ 'cipher-pass': 'PASSPHRASE' })), 2, /the manual's placeholder/);
     assert.equal(textOf(n1), packageFile);
     assert.match((await succeeds(init(...secrets({ bundle: 'y' })))).err, /Each join asks for the keys/);
     await succeeds(init());

@@ -17,6 +17,7 @@ import {
   givenOptions,
   missingSecrets,
   parseSecrets,
+  refuseMisreadPassphrase,
 } from '../../../src/setup/backup/s3-options.js';
 import { backupCommandFor, planSettings, setupLine } from '../../../src/setup/backup/settings.js';
 import { type RemoteView, sharingRemote } from '../../../src/setup/backup/sharing.js';
@@ -53,6 +54,8 @@ test('a secrets file is read as editors save it, and no error repeats a value', 
     'repo2-s3-key=hush',
     'repo1-s3-key=',
     'repo1-s3-key="hush"',
+    'repo1-s3-key=“hush”',
+    'repo1-retention-full=30 # hush',
     'repo1-s3-key=hush\0',
     'repo1-s3-key=hush\nrepo1-s3-key=b',
     'repo1-s3-bucket=hush',
@@ -64,6 +67,26 @@ test('a secrets file is read as editors save it, and no error repeats a value', 
       ({ message }: Error) => message.includes('--secrets-file') && !message.includes('hush'),
       bad,
     );
+});
+
+test('a new repository gets no passphrase that would be misread, and an existing one opens with it', () => {
+  const of = (value: string) => secretsOf(`repo1-cipher-pass=${value}`);
+  for (const [value, cause] of [
+    ['hush  # in the safe', /has a comment/],
+    ['"hush"\t; in the safe', /has a comment/],
+    ['"hush"', /has quotes/],
+    ['‘hush’', /has quotes/],
+    ['PASSPHRASE', /placeholder/],
+    ['...', /placeholder/],
+    ['$(cat hush)', /no shell reads it/],
+  ] as const) {
+    assert.equal(of(value).get('repo1-cipher-pass'), value);
+    assert.throws(
+      () => refuseMisreadPassphrase(of(value)),
+      ({ message }: Error) => cause.test(message) && !message.includes('hush'),
+    );
+  }
+  for (const value of ["it's a $ecret#1", 'q/8+Zz;=', '"a" and b']) refuseMisreadPassphrase(of(value));
 });
 
 test('the endpoint decides how a bucket is addressed', () => {
