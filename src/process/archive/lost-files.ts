@@ -35,8 +35,11 @@ export async function findLostFiles(
   const examine = async (): Promise<void> => {
     for (const { label, info: sizes } of waiting) {
       const folder = shellWord(`backup/${stanza?.name}/${label}`);
-      const listing = await repository.run(`--repo=${repo} --output=json --recurse`, 'repo-ls', folder);
-      const problem = lossIn(listing, sizes.repository.delta);
+      const listing = new BackupListing();
+      await repository.run(`--repo=${repo} --output=json --recurse`, 'repo-ls', folder, (text) =>
+        listing.add(text),
+      );
+      const problem = listing.loss(sizes.repository.delta);
       if (problem !== null) lost.set(label, problem);
     }
   };
@@ -69,11 +72,39 @@ export async function findEmptiedBase(
   return [...entries.values()].some((writtenAt) => writtenAt > 0) ? null : full;
 }
 
-function lossIn(listing: string, expectedBytes: number): string | null {
-  const entries = Object.entries(parseJson<Record<string, { readonly size?: number }>>(listing));
-  const files = entries.flatMap(([name, { size }]) => (size === undefined ? [] : { name, size }));
-  if (files.length === 0) return 'its files are gone';
-  if (!files.some(({ name, size }) => name === manifest && size > 0)) return `lacks ${manifest}`;
-  const bytes = files.reduce((sum, { name, size }) => (name.startsWith(manifest) ? sum : sum + size), 0);
-  return bytes < expectedBytes ? `lacks ${formatBytes(expectedBytes - bytes)} of its files` : null;
+/**
+ * Sums up the JSON of `repo-ls` piece by piece. A backup may have a million files, and parsing those at once would
+ * block a master's worker for longer than its lease.
+ */
+export class BackupListing {
+  #rest = '';
+  #hasJson = false;
+  #hasFiles = false;
+  #hasManifest = false;
+  #bytes = 0;
+
+  add(text: string): void {
+    // A brace in a name only cuts that name, whose own quotes are escaped.
+    const entries = (this.#rest + text).split('}');
+    this.#rest = entries.pop() ?? '';
+    this.#hasJson ||= entries.length > 0;
+    for (const entry of entries) {
+      const size = /"size":(\d+)/.exec(entry)?.[1];
+      if (size === undefined) continue;
+      this.#hasFiles = true;
+      const name = /(?:^,|^\{|\n\{)"(backup\.manifest[^"]*)":/.exec(entry)?.[1];
+      if (name === undefined) this.#bytes += Number(size);
+      else this.#hasManifest ||= name === manifest && size !== '0';
+    }
+  }
+
+  /** What the backup lacks, or null. */
+  loss(expectedBytes: number): string | null {
+    if (!this.#hasJson) throw new Error('pgBackRest has printed no JSON for repo-ls');
+    if (!this.#hasFiles) return 'its files are gone';
+    if (!this.#hasManifest) return `lacks ${manifest}`;
+    return this.#bytes < expectedBytes
+      ? `lacks ${formatBytes(expectedBytes - this.#bytes)} of its files`
+      : null;
+  }
 }

@@ -109,25 +109,25 @@ export class Repository {
     await this.run('--no-archive-async', 'archive-push', shellWord(path).replaceAll('%', '%%'));
   }
 
-  /** Runs a command of pgBackRest as the owner of the data, and returns its output. */
-  async run(options: string, command: string, argument = ''): Promise<string> {
+  /** Runs a command of pgBackRest as the owner of the data, and returns its output. `onOutput` gets that instead. */
+  async run(
+    options: string,
+    command: string,
+    argument = '',
+    onOutput?: (text: string) => void,
+  ): Promise<string> {
+    const reading = onOutput === undefined ? { maxCaptured: Infinity } : { onOutput };
     const result = await runArchiveCommand(
       this.#dataDirectory,
       `${this.#call} ${options} ${command} ${argument}`,
       { name: '', path: '' },
-      { ...this.#options, timeoutMs, readsAll: true, maxCaptured: Infinity },
+      { ...this.#options, ...reading, timeoutMs, readsAll: true },
     );
-    if (!result.ok)
-      throw new Error(
-        maskedMessageOf(
-          describeFailure(
-            `pgbackrest ${command}`,
-            { ...result, output: summaryOf(result.captured) },
-            timeoutMs,
-          ),
-        ),
-      );
-    return result.captured;
+    if (result.ok) return result.captured;
+    const output = summaryOf(result.captured || result.output);
+    throw new Error(
+      maskedMessageOf(describeFailure(`pgbackrest ${command}`, { ...result, output }, timeoutMs)),
+    );
   }
 }
 
