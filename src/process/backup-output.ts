@@ -15,6 +15,15 @@ export const noiseFilter = String.raw`/(^| )P[0-9]+ +(DETAIL|DEBUG|TRACE): /d
   s/.*(<Code>[A-Za-z]+<\/Code>).*/ \1/
 }`;
 
+/**
+ * From 2.60 on, pgBackRest would end a restore at the first page that was damaged when it took the backup. Older
+ * releases refuse that option on the command line, but only warn of the variable.
+ */
+export const restoreVariables = { PGBACKREST_CHECKSUM_PAGE_ERROR: 'n' } as const;
+
+export const isAboutRestoreVariables = (line: string): boolean =>
+  line.includes("environment contains invalid option 'checksum-page-error'");
+
 const secretOption = /((?:cipher.pass|(?:s3|azure|gcs).key(?:.secret)?|s3.token|passphrase)=)\S+/gi;
 
 export const hasPgBackRestError = (output: string): boolean => /(^|P\d+ +)ERROR: \[\d+\]/m.test(output);

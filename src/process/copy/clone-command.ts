@@ -10,6 +10,7 @@ import { maskConninfo } from '../../core/formats/conninfo.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { messageOf } from '../../text/error-text.js';
 import { startedLike } from '../archive/pgbackrest-call.js';
+import { restoreVariables } from '../backup-output.js';
 import { removeEntryAsync } from '../files/durable-async.js';
 import { fillPlaceholders, type HookValue } from '../hook.js';
 import { endAllProcesses } from '../kill.js';
@@ -124,6 +125,7 @@ async function run(options: FillOptions, command: CloneCommand, folder: string):
       timeoutMs: null,
       asOwnerOf: folder,
       environment: {
+        ...restoreVariables,
         ...command.environment,
         ...access.environment,
         ...Object.fromEntries(variables),

@@ -1,6 +1,8 @@
 /** Runs the command that restores a backup into an empty folder. */
+
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { isAboutRestoreVariables, restoreVariables } from '../../process/backup-output.js';
 import { fillPlaceholders, type HookValue } from '../../process/hook.js';
 import { hasServerProcess } from '../../process/processes.js';
 import { describeFailure, runShell } from '../../process/run-command.js';
@@ -73,12 +75,12 @@ export async function runBackupCommand(
   const onOutput = (text: string): void => {
     const lines = (rest + text).split(/[\r\n]/);
     rest = lines.pop() ?? '';
-    for (const line of lines) warnings.ofTool(title, line);
+    for (const line of lines) if (!isAboutRestoreVariables(line)) warnings.ofTool(title, line);
   };
   const result = await runShell(withValues(command, folder), {
     timeoutMs: null,
     asOwnerOf: folder,
-    environment,
+    environment: { ...restoreVariables, ...environment },
     signal,
     onOutput,
   });

@@ -229,4 +229,18 @@ describe('a damaged repository', { concurrency: false, skip: whyNoPgBackRest() }
         await undo();
       }
     });
+
+  cluster.step('a page that was damaged before the backup does not cost the other tables', async () => {
+    await n1.query('create table broken as select 1 as id');
+    await n1.query('vacuum freeze broken');
+    await n1.query('checkpoint');
+    const [{ path }] = await n1.query("select pg_relation_filepath('broken') as path");
+    rewrite(join(n1.data, path), (bytes) => bytes.fill(7, 5000, 5010));
+    await backups.on(n1, '--type=full backup');
+    await commit();
+    await cluster.untilArchived(await cluster.switchWal());
+    const { err } = await succeeds(host.restore(command));
+    assert.match(err, /has found damaged pages/);
+    assert.deepEqual(await host.rows(), committed);
+  });
 });
