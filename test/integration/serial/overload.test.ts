@@ -9,6 +9,7 @@ import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
 import { installation } from '../../support/failover-cluster.js';
+import { fetchWith, tokenIn } from '../../support/http-token.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { blockLogins } from '../../support/server-load.js';
 
@@ -20,7 +21,10 @@ after(() => cluster.remove());
 
 const run = async (node: string, ...args: readonly string[]) =>
   (await cluster.run(cluster.node(node), ...args).catch(({ stdout }) => String(stdout))).replace(/\s+/g, ' ');
-const metrics = async () => (await fetch(`http://${settingsOf.n1['pg_keeper.http_listen']}/metrics`)).text();
+async function metrics(): Promise<string> {
+  const token = await tokenIn(cluster.node('n1').server.dataDirectory);
+  return (await fetchWith(token, `http://${settingsOf.n1['pg_keeper.http_listen']}/metrics`)).text();
+}
 
 test('a master whose logins wait for DROP DATABASE stays', async () => {
   const { server, worker } = cluster.node('n1');
