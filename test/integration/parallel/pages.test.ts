@@ -167,8 +167,11 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
     for (const host of cluster.hosts) chmodSync(host.data, 0o777);
     await Promise.all(cluster.hosts.map((host) => host.pgCtl('stop')));
     const pages: Page[] = [];
+    // The master's finding names the cause once its worker has tried a start.
     const has = (event: string) => (host: SetupHost) =>
-      pages.some((one) => one.event === event && one.text.includes(`${host.name} cannot be reached`));
+      pages.some(
+        (one) => one.event === event && one.text.match(`${host.name} (cannot be reached|does not start)`),
+      );
     const untilPaged = (event: string) => () => {
       pages.push(...cluster.takePages());
       return cluster.hosts.every(has(event)) || assert.fail(JSON.stringify(pages));
