@@ -77,6 +77,9 @@ const alsoOn = {
   // Parallel apply workers, and failover slots.
   'servers/gate-subscription': newestMajor,
   'parallel/logical-slots': newestMajor,
+  // That version comes with the newest pgBackRest.
+  'parallel/backup-s3': newestMajor,
+  'parallel/restore-damage': newestMajor,
   // The builtin collation provider, and subscriptions that pg_upgrade carries over.
   'parallel/upgrade-contents': 17,
   // pgBackRest does not support the newest version yet.

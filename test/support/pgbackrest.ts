@@ -4,18 +4,17 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runShell } from '../../src/process/run-command.js';
+import { firstRelease } from '../../src/setup/backup/pgbackrest.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { installation } from './setup-host.js';
 
-/** The first release 2.N of pgBackRest that supports each major version of PostgreSQL. */
-const firstRelease: Readonly<Record<number, number>> = { 14: 35, 15: 41, 16: 46, 17: 53, 18: 55, 19: 60 };
+/** The N of release 2.N, or NaN. */
+export const pgBackRestRelease = (): number =>
+  Number(/ 2\.(\d+)/.exec(spawnSync('pgbackrest', ['version'], { encoding: 'utf8' }).stdout ?? '')?.[1]);
 
 /** For the option `skip` of a test. */
 export function whyNoPgBackRest(): string | false {
-  const release = / 2\.(\d+)/.exec(
-    spawnSync('pgbackrest', ['version'], { encoding: 'utf8' }).stdout ?? '',
-  )?.[1];
-  if (Number(release) >= (firstRelease[installation.major] ?? 99)) return false;
+  if (pgBackRestRelease() >= (firstRelease[installation.major] ?? 99)) return false;
   const why = `no pgbackrest that supports PostgreSQL ${installation.major} is installed`;
   console.error(`!! NOT TESTED: pgBackRest: ${why}`);
   return why;

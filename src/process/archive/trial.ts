@@ -21,6 +21,9 @@ export interface TrialRequest {
 const folder = 'pgsql_tmp/pgkeeper.archive-trial';
 const timeoutMs = 20_000;
 
+/** The file in the archive that shows that a node's host could write there. */
+export const trialName = (node: string): string => `pgkeeper-trial-${Buffer.from(node).toString('hex')}`;
+
 /** Why this server could not archive or back up as master, or null. */
 export async function tryArchiving(request: TrialRequest): Promise<string | null> {
   const { dataDirectory, archiveCommand, backupCommand } = request;
@@ -69,7 +72,7 @@ async function pushError(
 ): Promise<string | null> {
   const call = findPgBackRest(archiveCommand, 'archive-push');
   if (call === null) return null;
-  const path = join(folder, `pgkeeper-trial-${Buffer.from(node).toString('hex')}`);
+  const path = join(folder, trialName(node));
   // With a relative path, pgBackRest compares pg1-path with the data directory, as it does for the server.
   const ownPath = optionOf(call, 'pg1-path') === undefined ? '' : ' --pg1-path="$PWD"';
   const options = `--no-archive-async --reset-archive-push-queue-max --io-timeout=4${ownPath}`;

@@ -19,8 +19,6 @@ export interface RepositoryRequest {
   readonly given: GivenRepository;
   /** The options that our file gets for S3. */
   readonly storage: Options;
-  /** Null on a host that is no node. */
-  readonly systemIdentifier: string | null;
 }
 
 export interface OpenedRepository {
@@ -35,7 +33,7 @@ export interface OpenedRepository {
 }
 
 export async function openRepository(request: RepositoryRequest): Promise<OpenedRepository> {
-  const { host, config, place, given, storage, systemIdentifier } = request;
+  const { host, config, place, given, storage } = request;
   const [{ dataDirectory, owner }, { repository }] = [host, place];
   refuseOtherConfig(config, place, given.options);
   refuseOtherNodesFile(config, place);
@@ -51,7 +49,7 @@ export async function openRepository(request: RepositoryRequest): Promise<Opened
   const planned = folder === null ? storage : new Map([['repo1-path', repository]]);
   const reader = isUsersConfig(config) ? tool : new PgBackRest(host, planned);
   const state = folder?.needsOwner === true ? emptyRepository : await reader.readState();
-  const store = folder ?? (await RemoteRepository.open(repository, reader, systemIdentifier));
+  const store = folder ?? (await RemoteRepository.open(repository, reader, state));
   return { tool, reader, store, state, recorded: await store.readRetention() };
 }
 

@@ -1,7 +1,9 @@
 /** Runs pgBackRest as the server's user, with the server's environment. Root would leave locks and logs that only root can open. */
+import { randomUUID } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import { parseJson } from '../../process/archive/repository.js';
 import { causeOf, summaryOf } from '../../process/backup-output.js';
+import { actingAs } from '../../process/change-user.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
 import { runProgram } from '../../process/run-command.js';
 import { environmentBeside } from '../../process/start-configuration.js';
@@ -44,6 +46,21 @@ interface Stanza {
   readonly archive: readonly { readonly max: string | null }[];
   readonly backup: readonly unknown[];
 }
+
+interface ScratchFile {
+  readonly name: string;
+  readonly text: string;
+}
+
+/** The first release 2.N of pgBackRest that supports each major version of PostgreSQL. */
+export const firstRelease: Readonly<Record<number, number>> = {
+  14: 35,
+  15: 41,
+  16: 46,
+  17: 53,
+  18: 55,
+  19: 59,
+};
 
 /** Ok, no folder, no backup, no files. */
 const readableCodes = [0, 1, 2, 3];
@@ -99,6 +116,19 @@ export class PgBackRest {
       ]);
   }
 
+  /** pgBackRest itself would fail only at the stanza or at the first segment, after the host has been changed. */
+  async refuseOlderThan(major: number): Promise<void> {
+    const { owner, serverConfig } = this.#host;
+    const options = { timeoutMs, environment: environmentBeside(serverConfig) };
+    const { output } = await actingAs(owner, () => runProgram('pgbackrest', ['version'], options));
+    const [version, release] = /\b2\.(\d+)\S*/.exec(output) ?? [];
+    const needed = firstRelease[major] ?? 0;
+    if (Number(release) < needed)
+      throw refused(`pgBackRest ${version} does not support PostgreSQL ${major}; nothing was changed`, [
+        `Install pgBackRest 2.${needed} or newer on every host, for example from the PostgreSQL project's package repository.`,
+      ]);
+  }
+
   async readState(): Promise<RepositoryState> {
     // pgBackRest repeats a refused request for several times its timeout, which is a minute by default.
     const info = (seconds: number): Promise<string> =>
@@ -127,7 +157,8 @@ export class PgBackRest {
 
   /** Only a master can do it online, but a standby's pg_control has the same facts. */
   async createStanza(): Promise<void> {
-    await this.#run('stanza-create', ['--no-online']);
+    const server = this.#options === null ? [] : [`--pg1-path=${this.#host.dataDirectory}`];
+    await this.#run('stanza-create', [...server, '--no-online']);
   }
 
   /** The names in a folder of the first repository whose start matches `pattern`. */
@@ -140,28 +171,39 @@ export class PgBackRest {
     return (await this.list(prefix, folder)).length > 0;
   }
 
-  /** These files hold no secret. pgBackRest could not choose a passphrase for them. */
-  read(name: string): Promise<string> {
-    return this.#run('repo-get', ['--repo=1', '--raw'], name);
+  /** pgBackRest decrypts the files of the archive, and could not choose a passphrase for one at the top. */
+  read(path: string): Promise<string> {
+    return this.#run('repo-get', ['--repo=1', ...(path.includes('/') ? [] : ['--raw'])], path);
   }
 
-  async write(name: string, text: string): Promise<void> {
-    await this.#run('repo-put', ['--repo=1', '--raw'], name, text);
+  /** Puts a file beside the archive's history files, or replaces it. That needs the stanza, but no server. */
+  async push(name: string, text: string): Promise<void> {
+    const options = ['--no-archive-async', '--reset-archive-push-queue-max', '--reset-pg1-path'];
+    await this.#run('archive-push', options, { name, text });
   }
 
-  async remove(name: string): Promise<void> {
-    await this.#run('repo-rm', ['--repo=1'], name);
+  /** Creates and deletes a stanza, as expiry must be able to delete. It would not get the options in [main]. */
+  async tryDeleting(): Promise<void> {
+    const other = [`--stanza=pgkeeper-probe-${randomUUID()}`, '--log-level-file=off'];
+    const server = `--pg1-path=${this.#host.dataDirectory}`;
+    await this.#run('stanza-create', [...other, server, '--no-online']);
+    await this.#run('stop', other);
+    await this.#run('stanza-delete', [...other, server, '--repo=1', '--force']);
   }
 
-  async #run(command: string, options: readonly string[], argument?: string, content = ''): Promise<string> {
+  /** The argument is a path in the repository, or a file that exists while the command runs. */
+  async #run(command: string, options: readonly string[], argument?: string | ScratchFile): Promise<string> {
     const { dataDirectory, serverConfig, owner } = this.#host;
     const nearest = nearestExisting(dataDirectory);
-    const usual = [`--stanza=${stanza}`, '--log-level-console=warn'];
-    const args = [...usual, ...options, command, ...(argument === undefined ? [] : [argument])];
+    const ours = options.some((one) => one.startsWith('--stanza=')) ? [] : [`--stanza=${stanza}`];
+    const args = [...ours, '--log-level-console=warn', ...options, command];
     // The secrets come through a pipe, so they are in no process list and leave no file. Node.js's own is a socket.
-    const config = this.#options === null ? '' : '--config=/dev/fd/3';
-    const script = `cat | { printf %s "$0" | pgbackrest ${config} "$@"; } 3<&0`;
-    const result = await runProgram('/bin/sh', ['-c', script, content, ...args], {
+    const call = this.#options === null ? 'pgbackrest "$@"' : 'cat | pgbackrest --config=/dev/stdin "$@"';
+    const script =
+      typeof argument === 'object'
+        ? `d=$(mktemp -d) || exit; trap 'rm -r "$d"' EXIT; f=$d/${shellWord(argument.name)}; printf %s ${shellWord(argument.text)} >"$f" && ${call} "$f"`
+        : `${call} ${argument === undefined ? '' : shellWord(argument)}`;
+    const result = await runProgram('/bin/sh', ['-c', script, 'sh', ...args], {
       timeoutMs,
       // A path that does not exist stands for postgres.
       asOwnerOf: statSync(nearest).uid === owner.uid ? nearest : `${dataDirectory}/PG_VERSION`,

@@ -1,5 +1,6 @@
 /** `pgkeeper backup setup`: checks everything and decides everything, before the first change. */
 import { readIdentity } from '../../process/control-file.js';
+import { readDataMajor } from '../../process/data-version.js';
 import { settingsOfServer } from '../../process/start-configuration.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
@@ -73,8 +74,9 @@ export async function prepareSetup(options: SetupOptions, given: GivenRepository
   const own = nodes?.find(({ name }) => name === host.nodeName);
   const place = placeOf({ directory, dataDirectory: own?.dataDirectory ?? dataDirectory }, repository);
   const systemIdentifier = nodes === null ? null : readIdentity(dataDirectory).systemIdentifier;
-  const opened = await openRepository({ host, config, place, given, storage, systemIdentifier });
-  const { store, state, recorded } = opened;
+  const opened = await openRepository({ host, config, place, given, storage });
+  const { store, state, recorded, tool } = opened;
+  if (directory !== null) await tool.refuseOlderThan(readDataMajor(dataDirectory));
   const situation = { place, storage, config, state, nodes, recorded };
   const mayReuse = options.reuseRepository === true;
   if (nodes !== null) refuseWrongRepository(situation, nodes, systemIdentifier, mayReuse);

@@ -1,66 +1,49 @@
 /**
  * A repository that only pgBackRest reaches, such as a bucket. The other nodes' servers cannot read a probe there, so
- * each host leaves a mark, and looks for those of the others.
+ * each host leaves a mark, and looks for those of the others. pgBackRest writes other files only into the archive.
  */
-import { randomUUID } from 'node:crypto';
-import { repositoryHostPrefix, retentionIn, retentionName, retentionRecord } from './config-text.js';
-import type { PgBackRest } from './pgbackrest.js';
+import { trialName } from '../../process/archive/trial.js';
+import { retentionIn, retentionName, retentionRecord, stanza } from './config-text.js';
+import type { PgBackRest, RepositoryState } from './pgbackrest.js';
 
 export class RemoteRepository {
   readonly retentionPath: string;
   readonly #tool: PgBackRest;
-  readonly #names: readonly string[];
-  readonly #markPrefix: string;
-  /** In pgBackRest 2.55, repo-rm fails through a repository host. That host expires the backups itself. */
-  readonly #canRemove: boolean;
+  /** The paths of pgkeeper's files by their names. */
+  readonly #files: ReadonlyMap<string, string>;
 
-  private constructor(url: string, tool: PgBackRest, names: readonly string[], cluster: string | null) {
-    this.retentionPath = `${url.replace(/\/$/, '')}/${retentionName}`;
-    this.#canRemove = !url.startsWith(repositoryHostPrefix);
+  private constructor(retentionPath: string, tool: PgBackRest, files: ReadonlyMap<string, string>) {
+    this.retentionPath = retentionPath;
     this.#tool = tool;
-    this.#names = names;
-    this.#markPrefix = `pgkeeper-node-${cluster}-`;
+    this.#files = files;
   }
 
-  /** `systemIdentifier` is null on a host that is no node. */
-  static async open(
-    url: string,
-    tool: PgBackRest,
-    systemIdentifier: string | null,
-  ): Promise<RemoteRepository> {
-    return new RemoteRepository(url, tool, await tool.list('pgkeeper-'), systemIdentifier);
-  }
-
-  #markOf(node: string): string {
-    return `${this.#markPrefix}${Buffer.from(node).toString('hex')}`;
+  /** A directory has the retention at its top, and so has a bucket that was set up before release 0.10.0. */
+  static async open(url: string, tool: PgBackRest, { archive }: RepositoryState): Promise<RemoteRepository> {
+    const files = new Map((await tool.list('pgkeeper-')).map((name) => [name, name]));
+    for (const name of archive === null ? [] : await tool.list('pgkeeper-', archive))
+      files.set(name, `${archive}/${name}`);
+    const folder = archive ?? `archive/${stanza}/*`;
+    return new RemoteRepository(`${url.replace(/\/$/, '')}/${folder}/${retentionName}`, tool, files);
   }
 
   /** That node's host has written to this very storage. */
   hasMark(node: string): boolean {
-    return this.#names.includes(this.#markOf(node));
+    return this.#files.has(trialName(node));
   }
 
-  /** Also proves that the keys may write and delete, as expiry must. Returns the function that undoes it. */
-  async mark(node: string): Promise<() => Promise<void>> {
-    const name = this.#markOf(node);
-    if (this.#canRemove) {
-      const probe = `pgkeeper-probe-${randomUUID()}`;
-      await this.#tool.write(probe, probe);
-      await this.#tool.remove(probe);
-    }
-    await this.#tool.write(name, `pgkeeper backup setup has run on ${node}.\n`);
-    return async () => {
-      if (this.#canRemove && !this.hasMark(node)) await this.#tool.remove(name);
-    };
+  /** It needs the stanza. */
+  mark(node: string): Promise<void> {
+    return this.#tool.push(trialName(node), `pgkeeper backup setup has run on this host.\n`);
   }
 
   /** Null if none is recorded. */
   async readRetention(): Promise<readonly string[] | null> {
-    if (!this.#names.includes(retentionName)) return null;
-    return retentionIn((await this.#tool.read(retentionName)).split('\n'));
+    const path = this.#files.get(retentionName);
+    return path === undefined ? null : retentionIn((await this.#tool.read(path)).split('\n'));
   }
 
   recordRetention(retention: readonly string[]): Promise<void> {
-    return this.#tool.write(retentionName, retentionRecord(retention));
+    return this.#tool.push(retentionName, retentionRecord(retention));
   }
 }

@@ -42,9 +42,9 @@ export function sharingRemote(others: readonly NodeFacts[], view: RemoteView): r
       `All hosts need the same ${passphraseOption}. If the other one is wrong, correct it on that host first.`,
     ]);
   const unseen = alike.filter((node) => isOurs(node) && !parseConfig(node.config.text ?? '').isProvisional);
-  if (unseen.length > 0 && !hasStanza && !wasHere && !others.some(({ name }) => hasMark(name)))
+  if (unseen.length > 0 && !hasStanza && !wasHere)
     throw refused(
-      `the nodes do not share the repository: this host does not see the file that ${names(unseen)} has written to ${repository}; nothing was changed`,
+      `the nodes do not share the repository: this host does not see the files that ${names(unseen)} has written to ${repository}; nothing was changed`,
       [
         'Give the same endpoint on every host. If the bucket was emptied, run this command on that host first.',
       ],

@@ -1,6 +1,8 @@
 /** The steps of `backup setup`. Each records its change, and how to undo it if a later check fails. */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import { onMaster } from '../../cluster/polls/on-master.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { actingAs, asRootAsync, withRightsOf } from '../../process/change-user.js';
 import { fileBehind } from '../../process/files/access.js';
 import { removeEntry, replaceFile, rewriteFile } from '../../process/files/durable.js';
@@ -10,6 +12,7 @@ import type { SettingValues } from '../host/options.js';
 import type { Step } from '../host/plan.js';
 import type { ClusterChanges } from './cluster-changes.js';
 import { optionsOf, passphraseOption, stanza } from './config-text.js';
+import { isUsersConfig } from './decision.js';
 import { RepositoryFolder } from './folder.js';
 import { refuseOtherFolders } from './nodes.js';
 import type { ClusterPlan, HostPlan } from './preparation.js';
@@ -25,6 +28,8 @@ export interface SetupStep extends Step {
   /** Made when the step has run. */
   readonly changes: readonly Change[];
 }
+
+const stanzaTimeoutMs = 120_000;
 
 type Undo = () => unknown;
 
@@ -73,15 +78,23 @@ export function hostSteps(ready: HostPlan): readonly SetupStep[] {
           ),
       ),
     );
-  const node = sharing.length > 0 ? host.nodeName : null;
-  if (!(store instanceof RepositoryFolder) && node !== null)
-    steps.push(
-      step(
-        `prove that this host can write to ${repository}, and leave a mark for the other hosts`,
-        [],
-        async () => undos.push(await store.mark(node)),
-      ),
-    );
+  const [anyNode] = sharing;
+  if (folder === null && anyNode !== undefined && host.nodeName !== null) {
+    // Hosts that create the stanza at the same time would give it different keys.
+    const inTurn = (work: () => Promise<void>): Promise<void> =>
+      actingAs(host.owner, () =>
+        onMaster(anyNode.conninfo, async ({ client }) => {
+          await queryWithTimeout(
+            client,
+            "select pg_advisory_lock(hashtext('pgkeeper stanza'))",
+            [],
+            stanzaTimeoutMs,
+          );
+          await work();
+        }),
+      );
+    steps.push(...remoteSteps(ready, host.nodeName, inTurn));
+  }
   const { text } = file;
   const [passphrase, former] = [text, config.text].map((one) => optionsOf(one ?? '').get(passphraseOption));
   // That may be the last copy of the passphrase of the former repository.
@@ -128,14 +141,35 @@ function writeConfig({ config, host }: HostPlan, path: string, text: string): Un
   });
 }
 
-export function stanzaSteps({ tool, store, recorded, file, state }: HostPlan): readonly SetupStep[] {
-  const steps: SetupStep[] = [];
-  if (state.systemIdentifier === null || state.isStanzaPartial === true)
-    steps.push({
-      text: `create the stanza ${stanza}`,
-      changes: [{ kind: 'stanza', name: stanza }],
-      run: () => tool.createStanza(),
-    });
+function creationSteps({ state }: HostPlan, run: Step['run']): readonly SetupStep[] {
+  if (state.systemIdentifier !== null && state.isStanzaPartial !== true) return [];
+  return [{ text: `create the stanza ${stanza}`, changes: [{ kind: 'stanza', name: stanza }], run }];
+}
+
+/** For a repository that is no directory. They need the server's pg_control, but not the host's file. */
+export function remoteSteps(
+  plan: HostPlan,
+  node: string,
+  inTurn = (work: () => Promise<void>): Promise<void> => work(),
+): readonly SetupStep[] {
+  const { repository, store, reader, config } = plan;
+  if (store instanceof RepositoryFolder) return [];
+  const proof = {
+    text: `prove that this host can write and delete in ${repository}`,
+    changes: [],
+    run: () => reader.tryDeleting(),
+  };
+  return [
+    ...(isUsersConfig(config) ? [] : [proof]),
+    ...creationSteps(plan, () => inTurn(() => reader.createStanza())),
+    { text: `leave a mark in ${repository} for the other hosts`, changes: [], run: () => store.mark(node) },
+  ];
+}
+
+/** They come after `remoteSteps`. */
+export function stanzaSteps(plan: HostPlan): readonly SetupStep[] {
+  const { tool, store, recorded, file } = plan;
+  const steps = store instanceof RepositoryFolder ? [...creationSteps(plan, () => tool.createStanza())] : [];
   if (recorded?.join() !== file.retention.join())
     steps.push({
       text: 'record the retention in the repository',

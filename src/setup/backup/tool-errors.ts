@@ -7,6 +7,10 @@ const hints: readonly (readonly [RegExp, string])[] = [
     `Give the ${passphraseOption} with which the repository was made. Every host that uses it has that in pgBackRest's file. If its line had quotes or a comment back then, they are part of the passphrase: write the whole line as it was.`,
   ],
   [
+    /forbids dots/,
+    'A bucket with a dot in its name needs pgBackRest 2.58 or newer, and --s3-uri-style path. Or use a bucket without a dot.',
+  ],
+  [
     /expected protocol 'https'|wrong version number|packet length too long/,
     'This pgBackRest talks to S3 only with TLS. Give the storage a certificate, or put a TLS proxy before it, and use https://. A self-signed certificate will do, with --s3-ca-file.',
   ],

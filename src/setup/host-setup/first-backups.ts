@@ -5,16 +5,14 @@ import { refused } from '../../terminal/exit-codes.js';
 import { type HostConfig, readHostConfig, wholeText } from '../backup/config-file.js';
 import { leadsTo, optionsOf, originOf, parseConfig } from '../backup/config-text.js';
 import { isUsersConfig, planFile } from '../backup/decision.js';
-import { RepositoryFolder } from '../backup/folder.js';
 import { type LocalHost, refuseMissingLogin } from '../backup/local-host.js';
 import { hostNotes, openRepository, refuseUnwritableFile } from '../backup/open-repository.js';
 import type { RepositoryState } from '../backup/pgbackrest.js';
 import type { HostPlan } from '../backup/preparation.js';
-import { RemoteRepository } from '../backup/remote-repository.js';
 import { chooseRepository, confirmPassphrase, type GivenRepository } from '../backup/repository-choice.js';
 import { refuseMisreadPassphrase } from '../backup/s3-options.js';
 import { archives } from '../backup/settings.js';
-import { hostSteps, orRollBack, stanzaSteps } from '../backup/steps.js';
+import { hostSteps, orRollBack, remoteSteps, stanzaSteps } from '../backup/steps.js';
 import { verifyArchive } from '../backup/verify-archive.js';
 import type { SettingValues } from '../host/options.js';
 import type { Step } from '../host/plan.js';
@@ -47,7 +45,7 @@ export async function planFirstBackups(node: FirstNode, given: GivenRepository):
   if (isArchiving) refuseMove(config, repository);
   const place = plannedPlace(host, node.settings, repository);
   const systemIdentifier = directory === null ? null : readIdentity(dataDirectory).systemIdentifier;
-  const opened = await openRepository({ host, config, place, given, storage, systemIdentifier });
+  const opened = await openRepository({ host, config, place, given, storage });
   const { state, recorded, store } = opened;
   const isOwn = isArchiving && leadsTo(wholeText(config), repository, place.dataDirectory);
   refuseUsed(repository, state, systemIdentifier, isOwn);
@@ -60,7 +58,7 @@ export async function planFirstBackups(node: FirstNode, given: GivenRepository):
 
   const plan: HostPlan = { ...opened, host, repository, config, file, sharing: [] };
   // The stanza must exist before the server archives, and needs the server's pg_control.
-  const stanza = [...(store instanceof RepositoryFolder ? [] : [markStep(plan, name)]), ...stanzaSteps(plan)];
+  const stanza = [...remoteSteps(plan, name), ...stanzaSteps(plan)];
   return {
     ...noHostSetup,
     repository,
@@ -97,16 +95,6 @@ function refuseUsed(
           'If this very server has written them, leave out --repository, and then run pgkeeper backup setup --reuse-repository.',
         ]),
   ]);
-}
-
-function markStep({ repository, tool, host }: HostPlan, name: string): Step {
-  return {
-    text: `prove that this host can write to ${repository}`,
-    run: async () => {
-      const { systemIdentifier } = readIdentity(host.dataDirectory);
-      await (await RemoteRepository.open(repository, tool, systemIdentifier)).mark(name);
-    },
-  };
 }
 
 /** It comes before the worker starts, which would take a backup at once, and report a failing archive. */

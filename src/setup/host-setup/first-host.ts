@@ -106,7 +106,7 @@ export async function planFirstHost(
   const found = new Refusals();
   const pool = parts.includes('pool') ? await found.gather(() => planPool(node, files, options)) : null;
   if (parts.includes('pool')) await found.gather(() => refuseMissingModule(node));
-  if (given !== null) await found.gather(() => refuseMissingTool(host));
+  if (given !== null) await found.gather(() => refuseMissingTool(host, server));
   found.complete({}, 'this init');
   const added = Object.keys(request.added);
   const backups =

@@ -61,7 +61,7 @@ export async function planFurtherBackups(node: FurtherNode, flags: SecretFlags):
   const { repository, storage } = await chooseRepository(given, config);
   refuseOtherPassphrase(peer.name, wholeText(peer.config), storage);
   const place = plannedPlace(host, node.settings, repository);
-  const opened = await openRepository({ host, config, place, given, storage, systemIdentifier });
+  const opened = await openRepository({ host, config, place, given, storage });
   const { state, recorded, store, reader } = opened;
   refuseOtherStorage(peer, opened, repository, systemIdentifier);
   const file = planFile({ place, storage, config, state, recorded, nodes: [peer] });
@@ -196,14 +196,15 @@ function shareStep({ name }: FurtherNode, { host, store, repository }: HostPlan,
     };
   return {
     text: `prove that this host can write to ${repository}`,
-    run: async () => void (await store.mark(name)),
+    run: () => store.mark(name),
   };
 }
 
 /** The server's unit may have other mounts than this command, and the copy has brought the master's rules. */
-function serverSteps(node: FurtherNode, { host, store, config }: HostPlan): readonly Step[] {
+function serverSteps(node: FurtherNode, { host, store, config, reader }: HostPlan): readonly Step[] {
   const run = async (): Promise<void> => {
     if (store instanceof RepositoryFolder) await probe(host, store, node);
+    else if (!isUsersConfig(config)) await reader.tryDeleting();
     if (!isUsersConfig(config)) await refuseMissingLogin(host, directoryAt(host.dataDirectory));
   };
   return [{ text: 'check that this server could archive and be backed up as master', run }];

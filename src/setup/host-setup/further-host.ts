@@ -43,7 +43,7 @@ export async function planFurtherHost(
     const found = new Refusals();
     const pool = parts.includes('pool') ? await found.gather(() => planPool(node, options)) : null;
     if (parts.includes('pool')) await found.gather(() => refuseMissingModule(node));
-    if (parts.includes('backups')) await found.gather(() => refuseMissingTool(node.host));
+    if (parts.includes('backups')) await found.gather(() => refuseMissingTool(node.host, node.server));
     found.complete({}, 'this join');
     const backups = parts.includes('backups') ? await planFurtherBackups(node, options) : nodeOnly;
     return {

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { readInstallation } from '../../process/find-postgres.js';
 import { workerRuns } from '../../process/single-worker.js';
 import type { HostPart } from '../../settings/host-setup.js';
 import { refused } from '../../terminal/exit-codes.js';
@@ -52,8 +53,10 @@ export async function refusePoolWithoutWorker({ services, dataDirectory }: Local
 }
 
 /** Call it before any question, so that nobody types three secrets and then learns that a package is missing. */
-export function refuseMissingTool(host: LocalHost): void {
-  new PgBackRest(host).refuseUnusable(wholeText(readHostConfig(host.serverConfig, host.owner)));
+export async function refuseMissingTool(host: LocalHost, { binDirectory }: LocalServer): Promise<void> {
+  const tool = new PgBackRest(host);
+  tool.refuseUnusable(wholeText(readHostConfig(host.serverConfig, host.owner)));
+  await tool.refuseOlderThan(readInstallation(binDirectory).major);
 }
 
 /** Whether archive_mode is in force on the running server. */

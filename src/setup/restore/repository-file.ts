@@ -42,7 +42,7 @@ export async function planRepositoryFile(
       `Give the repository of the old cluster, and check its ${isFolder ? 'mount' : 'endpoint'}.`,
     ]);
   // With a RepositoryFolder, or with nodes in `sharing`, the steps would write probes into the repository.
-  const store = await RemoteRepository.open(repository, reader, null);
+  const store = await RemoteRepository.open(repository, reader, state);
   const recorded = await store.readRetention();
   const file = planFile({ place, storage, config, state, nodes: null, recorded });
   refuseUnwritableFile(config, file, owner);

@@ -20,7 +20,7 @@ import {
 } from '../../support/backup-hosts.js';
 import { environment, type Outcome, program } from '../../support/command-line.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
-import { whyNoPgBackRest } from '../../support/pgbackrest.js';
+import { pgBackRestRelease, whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { S3Server, whyNoS3Server } from '../../support/s3-server.js';
 import { SetupHost } from '../../support/setup-host.js';
 
@@ -34,6 +34,7 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
   const hidden = [s3.key, s3.secret, passphrase];
   const pgkeeper = `${shellWord(process.execPath)} ${shellWord(program)}`;
   const oneBackup = ['repo1-retention-full-type=count', 'repo1-retention-full=1'];
+  const knowsDots = pgBackRestRelease() >= 58;
   let printed = '';
   let master = n1;
 
@@ -119,6 +120,11 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
       fails(tryWith('--s3-endpoint', 'https://127.0.0.1:1'), 4, /Connection refused/),
       fails(tryWith('--s3-ca-file', otherS3.caFile), 4, /unable to verify certificate.*--s3-ca-file/s),
       fails(tryWith('--repository', 's3://missing/shop'), 4, /404.*NoSuchBucket.*create the bucket/s),
+      fails(
+        tryWith('--repository', 's3://with.dot/shop'),
+        knowsDots ? 4 : 1,
+        knowsDots ? /NoSuchBucket/ : /needs pgBackRest 2.58/,
+      ),
       fails(tryWith('--s3-endpoint', s3.endpoint.replace('https', 'http')), 4, /cannot read|TLS proxy/),
     ]);
     await fails(
@@ -150,10 +156,11 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
     const { uid, mode } = statSync(fileOf(n1));
     assert.deepEqual([uid, mode & 0o777], [statSync(n1.data).uid, 0o600]);
     const objects = s3.objects();
+    assert.deepEqual(readdirSync(join(s3.objectFolder, 'shop/archive')), ['main']);
     await fails(
       setUp(n2, ...place(), ...secrets({ 'cipher-pass': 'other' })),
       4,
-      /passphrase differs from that of n1/,
+      /cannot be decrypted.*quotes or a comment/s,
     );
     await fails(setUp(n2, ...place(otherS3), ...secrets()), 4, /do not share the repository/);
     assert.deepEqual([textOf(n2), s3.objects(), otherS3.objects()], [packageFile, objects, []]);

@@ -73,7 +73,7 @@ test('a new repository gets no passphrase that would be misread, and an existing
   const of = (value: string) => secretsOf(`repo1-cipher-pass=${value}`);
   for (const [value, cause] of [
     ['hush  # in the safe', /has a comment/],
-    ['"hush"\t; in the safe', /has a comment/],
+    ['"hush" ; in the safe', /has a comment/],
     ['"hush"', /has quotes/],
     ['‘hush’', /has quotes/],
     ['PASSPHRASE', /placeholder/],
@@ -124,17 +124,17 @@ test("our file's secrets stay for another path, and never go to another endpoint
 test("a node counts once it has left its mark, or has the user's file for the same storage", () => {
   const sharing = (text: string, more: Partial<RemoteView> = {}): number => {
     const node = { name: 'n1', dataDirectory: '/d', config: { path: '', text } } as NodeFacts;
-    const facts = { hasAdditions: false, hasStanza: false, isArchiving: false, hasMark: () => true };
+    const facts = { hasAdditions: false, hasStanza: true, isArchiving: false, hasMark: () => true };
     return sharingRemote([node], { repository, text: fileWith('p'), textBefore: '', ...facts, ...more })
       .length;
   };
   const [same, other] = [fileWith(secretDigest('p')), fileWith(secretDigest('q'))];
-  const unmarked = { hasMark: () => false };
+  const unmarked = { hasStanza: false, hasMark: () => false };
   assert.equal(sharing(same), 1);
   assert.equal(sharing(''), 0);
   assert.equal(sharing('[global]\n', { hasAdditions: true }), 1);
-  assert.throws(() => sharing(other), /passphrase differs/);
-  assert.equal(sharing(other, { textBefore: fileWith('q') }), 0);
+  assert.throws(() => sharing(other, unmarked), /passphrase differs/);
+  assert.equal(sharing(other, { ...unmarked, textBefore: fileWith('q') }), 0);
   assert.throws(() => sharing(same, unmarked), /do not share/);
   assert.equal(sharing(same, { ...unmarked, textBefore: fileWith('p') }), 0);
   assert.equal(sharing(`${same}# mine\n`, unmarked), 1);
