@@ -1,10 +1,14 @@
 /** `backup setup` on a real S3 server: through a failover and the loss of all hosts to a cluster that archives again. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { runShell } from '../../../src/process/run-command.js';
+import { defaultRetention, retentionName, retentionRecord } from '../../../src/setup/backup/config-text.js';
+import { findLocalHost } from '../../../src/setup/backup/local-host.js';
+import { PgBackRest } from '../../../src/setup/backup/pgbackrest.js';
+import { RemoteRepository } from '../../../src/setup/backup/remote-repository.js';
 import { cloneCommand } from '../../../src/setup/backup/settings.js';
 import { until } from '../../../src/testbed/until.js';
 import { shellWord } from '../../../src/text/shell-word.js';
@@ -29,6 +33,7 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
   const { n1, n2, n3, folder } = cluster;
   const restored = new SetupHost(folder, 'r1');
   const [s3, otherS3] = [new S3Server(folder), new S3Server(folder, 'other-s3')];
+  const thirdS3 = new S3Server(folder, 'third-s3');
   const url = `s3://${s3.bucket}/shop`;
   const passphrase = `it's a $ecret\\#1 = ü`;
   const hidden = [s3.key, s3.secret, passphrase];
@@ -41,7 +46,7 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
   before(() => Promise.all([s3.start(), otherS3.start()]));
   after(async () => {
     for (const host of [...cluster.hosts, restored]) await host.killWorker();
-    await Promise.all([s3.stop(), otherS3.stop(), restored.remove()]);
+    await Promise.all([s3.stop(), otherS3.stop(), thirdS3.stop(), restored.remove()]);
     await cluster.remove();
   });
 
@@ -147,6 +152,31 @@ describe('backups on S3', { concurrency: false, skip: whyNoPgBackRest() || whyNo
     await succeeds(tryWith('--dry-run'));
     assert.deepEqual([textOf(n1), s3.objects()], [packageFile, []]);
   });
+
+  cluster.step('a pgBackRest that does not know the version of the server is refused', async () => {
+    const tried = new PgBackRest(findLocalHost(etc(n1))).refuseOlderThan(19);
+    if (pgBackRestRelease() >= 59) await tried;
+    else await assert.rejects(tried, /pgBackRest 2\.\d+\S* does not support PostgreSQL 19/);
+  });
+
+  cluster.step(
+    'two hosts at once make one stanza, beside the retention that 0.9.0 has recorded',
+    async () => {
+      mkdirSync(join(thirdS3.objectFolder, 'shop'), { recursive: true });
+      writeFileSync(join(thirdS3.objectFolder, 'shop', retentionName), retentionRecord(oneBackup));
+      await thirdS3.start();
+      const flags = [...place(thirdS3), ...secrets()];
+      await Promise.all([n1, n2].map((host) => succeeds(setUp(host, ...flags))));
+      assert.deepEqual((await reportOf(setUp(n1, '--json'))).waitingFor, ['n3']);
+      const tool = new PgBackRest(findLocalHost(etc(n1)));
+      const store = await RemoteRepository.open(url, tool, await tool.readState());
+      assert.deepEqual(await store.readRetention(), oneBackup);
+      await store.recordRetention(defaultRetention);
+      const again = await RemoteRepository.open(url, tool, await tool.readState());
+      assert.deepEqual(await again.readRetention(), defaultRetention);
+      for (const host of [n1, n2]) writeFileSync(fileOf(host), packageFile);
+    },
+  );
 
   cluster.step('the hosts need one passphrase and one storage', async () => {
     const first = await succeeds(
