@@ -36,8 +36,9 @@ begin
     when others then
       get stacked diagnostics state = returned_sqlstate, detail = pg_exception_detail;
       -- In every language, a server's message follows its severity, a colon and two spaces. fe_sendauth is
-      -- not translated.
-      refused := link is null and detail ~ '\S:  \S|fe_sendauth: ';
+      -- not translated. A server whose method of login libpq rejects has been reached too.
+      refused := link is null
+        and detail ~ '\S:  \S|fe_sendauth: |failed: (authentication method requirement|channel binding required)';
       cause := case
         -- connect_timeout counts whole seconds and may expire one second early. The elapsed time identifies a
         -- timeout in any language.
