@@ -6,7 +6,7 @@ import type { Session } from '../../cluster/connection/session.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { queryRows, storeChanges } from '../../postgres/registry/cluster-settings.js';
 import { installPoolLogin, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
-import { withRightsOf } from '../../process/change-user.js';
+import { asRootAsync, withRightsOf } from '../../process/change-user.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
 import { readIdentity } from '../../process/control-file.js';
 import { settingsOfServer } from '../../process/start-configuration.js';
@@ -95,13 +95,9 @@ export class Continuation {
     const { atStart, later, hasPool, usesHostFile } = returning;
     if (usesHostFile) await this.#refuseOtherRepository();
     if (hasPool && service)
-      this.#pool ??= await planNodePool({
-        owner,
-        host: place.host,
-        timeout,
-        master: null,
-        clientNetworks: [],
-      });
+      this.#pool ??= await asRootAsync(() =>
+        planNodePool({ owner, host: place.host, timeout, master: null, clientNetworks: [] }),
+      );
     if (!isRunning(dataDirectory) && Object.keys(atStart).length > 0)
       changeConfiguration(join(dataDirectory, 'postgresql.auto.conf'), atStart);
     if (hasPool && !isRunning(dataDirectory)) this.#sizeMemory();

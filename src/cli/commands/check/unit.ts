@@ -133,7 +133,7 @@ async function unitOf(postmaster: number, dataDirectory: string): Promise<Server
 
 async function show(unit: string): Promise<ServerUnit | null> {
   const properties = ['LoadState', 'MainPID', 'ExecStartPre', 'ExecStart'].flatMap((one) => ['-p', one]);
-  const options = { timeoutMs: answerTimeoutMs, readsAll: true };
+  const options = { timeoutMs: answerTimeoutMs, readsAll: true, keepsRoot: true };
   const { ok, output } = await runProgram('systemctl', ['show', ...properties, '--', unit], options);
   return ok ? shownUnit(unit, output) : null;
 }

@@ -39,7 +39,9 @@ export const withoutInstall =
 
 export async function readUnit(service: ProxyService): Promise<Unit> {
   const args = ['show', `--property=${properties}`, '--', service.unit];
-  const { output } = await runProgram('systemctl', args, { timeoutMs: answerTimeoutMs, readsAll: true });
+  // Another user than root would need D-Bus, which a small host lacks.
+  const options = { timeoutMs: answerTimeoutMs, readsAll: true, keepsRoot: true };
+  const { output } = await runProgram('systemctl', args, options);
   return parseUnit(service, output);
 }
 
