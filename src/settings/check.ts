@@ -77,7 +77,7 @@ export function validateSettingValues(
 ): ValidatedSettings {
   const read = new Reader(given);
   const values = read.values();
-  const { httpListen, httpCertFile, httpKeyFile, httpTokenFile, ...plain } = values;
+  const { httpListen, httpCertFile, httpKeyFile, ...plain } = values;
   const settings: Settings = {
     ...plain,
     nodeName: checkedNodeName(read, values.nodeName),

@@ -401,8 +401,7 @@ export type SettingValues = {
 };
 
 /** The validated settings of one worker. check.ts derives the properties that are declared here. */
-export interface Settings
-  extends Omit<SettingValues, 'httpListen' | 'httpCertFile' | 'httpKeyFile' | 'httpTokenFile'> {
+export interface Settings extends Omit<SettingValues, 'httpListen' | 'httpCertFile' | 'httpKeyFile'> {
   readonly nodeName: string;
   readonly leaseTtlMs: number;
   /** Null = no listener. */

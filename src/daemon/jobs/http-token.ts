@@ -3,7 +3,7 @@
  * That also happens while the listener asks for no token, so that scrapers can get it before they need it.
  */
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { newToken, parseToken, tokenFileName } from '../../http/token.js';
 import type { Logger } from '../../logging.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
@@ -35,15 +35,16 @@ export class HttpToken {
 
   async run(): Promise<Next> {
     const { settings, situation, logger, onHttpToken } = this.#options;
-    const { http, dataDirectory } = settings();
-    if (http === null || dataDirectory === null) return 'idle';
+    const { http, httpTokenFile, dataDirectory } = settings();
+    if (dataDirectory === null) return 'idle';
     const path = join(dataDirectory, tokenFileName);
-    if (http.tokenFile !== null && http.tokenFile !== path) return 'idle';
+    // A node without a listener keeps the token too, because the others copy it while that node is master.
+    if (httpTokenFile === '' ? http === null : resolve(dataDirectory, httpTokenFile) !== path) return 'idle';
     // A rewind or a copy may be changing the files.
     if (!situation().isServing || !situation().isCalm) return 'busy';
     const own = parseToken(await readFile(path, 'utf8').catch(nullIfMissing));
     const token = (await this.#wanted(own)) ?? own;
-    if (token === null) return http.tokenFile === null ? 'idle' : 'busy';
+    if (token === null) return http?.tokenFile ? 'busy' : 'idle';
     if (token !== own) {
       if (!situation().isServing) return 'busy';
       await replaceFileAsync(path, `${token}\n`);
