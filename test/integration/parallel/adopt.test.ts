@@ -175,7 +175,7 @@ describe('an existing replication cluster on Debian', { concurrency: false, skip
       await master.query('select pg_reload_conf()');
       const lacking = await found('pg_hba.conf');
       assert.deepEqual(
-        lacking.map(({ node, mend }) => [node, mend?.split('\n').at(-1)]),
+        lacking.map(({ node, mend }) => [node, mend?.split('\n')[1]]),
         ['n2', 'n3'].map((name) => [name, line]),
       );
       writeFileSync(masterRules, usual);

@@ -7,6 +7,7 @@ import { chmodSync, cpSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
+import { runProgram } from '../../../src/process/run-command.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
@@ -140,6 +141,14 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
     async () => {
       const [master] = cluster.nodes;
       const socket = master.server.text('postmaster.pid').split('\n')[4] ?? '';
+      // The chart admits a superuser only at the socket.
+      const grant = 'grant set on parameter pg_keeper.backup_command to pgkeeper';
+      const granted = await runProgram(
+        join(installation.binDirectory, 'psql'),
+        ['-X', '-h', socket, '-p', `${master.port}`, '-U', 'postgres', '-c', grant],
+        { timeoutMs: 30_000, asOwnerOf: master.server.data },
+      );
+      assert.ok(granted.ok, granted.output);
       cluster.file('rules', rendered.file('pg_hba.conf'));
       await master.shows(/reloaded/);
       const configuration = rendered
@@ -157,7 +166,6 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
       const lockedOut = startContainer('backup', { ...variables, PGPASSWORD: 'wrong' });
       await untilLogged(lockedOut, /A backup is due since .* cannot take it: .*authentication failed/);
       assert.equal(readFileOrEmpty(path('status')), '0 86400\n');
-      await master.sql('grant set on parameter pg_keeper.backup_command to pgkeeper');
       const PGOPTIONS = '-c pg_keeper.backup_command=my-backup';
       await untilLogged(startContainer('backup', { ...variables, PGOPTIONS }), /left to the worker/);
       const since = Math.floor(Date.now() / 1000);
