@@ -49,8 +49,10 @@ const readyLagBytes = 1024 * 1024;
 export function roleChecks(node: NodeSource): Routes {
   const route = (check: Check, defaults: Readonly<Record<string, string>> = {}): Route => ({
     isOpen: true,
-    answer: (query, isAuthorized, address = '', caller) => {
-      node.onRoleCheck?.({ check: check === primary ? 'primary' : 'other', query, address });
+    answer: (query, isAuthorized, address, caller) => {
+      // A connection that was reset before it was read has no address.
+      if (address !== undefined)
+        node.onRoleCheck?.({ check: check === primary ? 'primary' : 'other', query, address });
       for (const [key, value] of Object.entries(defaults)) if (!query.has(key)) query.set(key, value);
       return judge(node, check, query, isAuthorized, caller);
     },
@@ -79,8 +81,8 @@ function steppedDownRoute(node: NodeSource): Route {
   };
   return {
     isOpen: true,
-    answer: (query, _, address = '', caller) => {
-      node.onRoleCheck?.({ check: 'stepped-down', query, address });
+    answer: (query, _, address, caller) => {
+      if (address !== undefined) node.onRoleCheck?.({ check: 'stepped-down', query, address });
       return answerAtChange(node, query, caller, (view) => answerFor(view) === stays, answerFor);
     },
   };

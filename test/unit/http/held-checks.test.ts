@@ -47,7 +47,7 @@ function nodeWith(view: NodeView, failoverMs = 15_000) {
     /** Returns a function that gives the status, or 'held'. */
     ask: (url: string): (() => Promise<number | 'held'>) => {
       const [path = '', query] = url.split('?');
-      const answer = Promise.resolve(routes.get(path)?.answer(new URLSearchParams(query), false));
+      const answer = Promise.resolve(routes.get(path)?.answer(new URLSearchParams(query), false, '10.0.0.1'));
       const status = answer.then((found) => found?.status ?? 404);
       return () => Promise.race([status, nextTurn('held' as const)]);
     },
@@ -162,3 +162,10 @@ for (const scheme of ['HTTP', 'HTTPS'])
     assert.equal(await unchanged, 0);
     await Promise.all(idle);
   });
+
+test('a check whose connection was reset before it was read names no proxy', async () => {
+  const { routes, state } = nodeWith(master);
+  for (const path of ['/primary', '/stepped-down'])
+    await routes.get(path)?.answer(new URLSearchParams('proxy=a'), false);
+  assert.equal(state.arrivals, 0);
+});
