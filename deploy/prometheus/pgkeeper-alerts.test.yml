@@ -473,7 +473,7 @@ tests:
           - exp_labels: { severity: warning, code: backup-overdue, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
-              description: 'Run pgkeeper status. If your own job or the Helm chart takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
+              description: 'Run pgkeeper status. If your own job takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
       - alertname: PgkeeperBackupOverdue
         eval_time: 135m
         exp_alerts: []
@@ -493,7 +493,7 @@ tests:
           - exp_labels: { severity: warning, code: backup-overdue, cluster_name: 'c' }
             exp_annotations:
               summary: 'Cluster c has no recent backup.'
-              description: 'Run pgkeeper status. If your own job or the Helm chart takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
+              description: 'Run pgkeeper status. If your own job takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
 
   - name: a lasting finding fires, also while no worker has a diagnosis, but not from a worker that is cut off
     interval: 1m

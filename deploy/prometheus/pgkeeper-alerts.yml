@@ -294,7 +294,7 @@ groups:
           code: backup-overdue
         annotations:
           summary: 'Cluster {{ $labels.cluster_name }} has no recent backup.'
-          description: 'Run pgkeeper status. If your own job or the Helm chart takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
+          description: 'Run pgkeeper status. If your own job takes the backups, read the log of that job, and check that it writes pg_keeper.backup_status_file.'
 
       - alert: PgkeeperArchiveGap
         expr: increase(pgkeeper_decisions_total{code="archive-gap"}[1h]) > 0

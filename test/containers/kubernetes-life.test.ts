@@ -200,7 +200,7 @@ step('after the loss of all volumes, an upgrade restores every row into the same
   await db.reuseValues(...restore, 'createCluster=true');
   await db.untilWhole();
   assert.equal(await db.sql(count), rows);
-  await db.kubectl('exec', await db.master(), '-c', 'backup', '--', 'pgbackrest', 'check');
+  await db.kubectl('exec', await db.master(), '--', 'pgkeeper', 'backup', 'now');
 });
 
 step(
@@ -221,18 +221,17 @@ step(
   },
 );
 
-step('an image of 0.4.0 under another tag still takes backups and reloads its certificate', async () => {
+step('an image of 0.4.0 under another tag still reloads its certificate', async () => {
   await kubernetes.ctr('images', 'tag', 'localhost/pgkeeper:0.4.0', 'localhost/pgkeeper:18');
   await db.deleteAllVolumes();
   for (const node of nodes) await untilLogged(node, /waiting/);
   await db.reuseValues(
     'image.tag=18',
-    'backup.stanza=third',
+    'backup.enabled=false',
     'startEmpty=third',
     'hba=',
     'tls.verifyNodes=false',
   );
-  await untilLogged(db.node(0), /The full backup is complete/);
   await untilLogged(db.node(0), /The server was told to load its certificate/);
   assert.equal(await db.sql('select pgkeeper.version()'), '0.4.0');
 });

@@ -85,15 +85,12 @@ backup:
   # The repository of pgBackRest, also for `restore`. Give a claim that all pods can mount (ReadWriteMany),
   # or a repo1-type in `options`.
   existingClaim: ''
-  # The section [global] of pgbackrest.conf. Without repo1-retention-full, a new release keeps 14 days, and an
-  # upgraded one keeps its retention.
+  # The section [global] of pgbackrest.conf. A new release keeps 14 days of backups, and has compress-type: zst,
+  # repo1-bundle: y and repo1-block: y. An upgraded one keeps what it has. On a large node, raise process-max.
   options:
-    compress-type: lz4
     start-fast: 'y'
   # A Secret whose keys become variables, such as PGBACKREST_REPO1_S3_KEY_SECRET.
   existingSecret: ''
-  resources:
-    requests: {cpu: 10m, memory: 64Mi}
 
 restore:
   # Creates the cluster from the backups of this stanza, if all volumes are empty. It needs createCluster.

@@ -1,4 +1,4 @@
--- Requests a backup now. The master's worker takes it, or in the Helm chart the container "backup".
+-- Requests a backup now. The master's worker takes it.
 -- The worker's report shows whether any backup setting is set (src/postgres/reports/worker-report.ts).
 
 create function pgkeeper.backup(type text default 'incr') returns timestamptz

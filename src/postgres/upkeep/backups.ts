@@ -2,6 +2,7 @@
 import type pg from 'pg';
 import { withClient } from '../client/connect.js';
 import { queriesWithin, unavailable } from '../client/optional-objects.js';
+import { withoutLimits } from '../client/session-settings.js';
 import { upkeepLimitsSql } from './housekeeping.js';
 import { timelineSettledSql } from './promotion-checkpoint.js';
 
@@ -47,7 +48,7 @@ export interface BackupRun {
   readonly detail: string;
 }
 
-/** The detail of a successful backup begins with this if the tool has warned of a checksum. The chart writes it too. */
+/** The detail of a successful backup begins with this if the tool has warned of a checksum. */
 export const damageMark = 'damaged pages: ';
 
 /** The payload on the channel pgkeeper that makes the workers read these tables. */
@@ -127,6 +128,12 @@ export async function requestBackup(client: pg.Client, type: BackupType): Promis
   return rows[0]?.at ?? 0;
 }
 
+/** A backup has succeeded, and none has run since that time. */
+export async function isLastBackupOlder(client: pg.Client, at: number): Promise<boolean> {
+  const { lastEndedAt, runningSince } = await readBackupHistory(client);
+  return lastEndedAt !== null && lastEndedAt + 1000 < at && runningSince === null;
+}
+
 /** Oldest first. An earlier run is included while it runs. */
 export function readRunsSince(client: pg.Client, since: number): Promise<BackupRun[]> {
   const sql = `select node, type, state, ${msOf('started_at')} as "startedAt", ${msOf('ended_at')} as "endedAt", detail
@@ -138,6 +145,13 @@ export function readRunsSince(client: pg.Client, since: number): Promise<BackupR
 export async function hasCheckpointOnTimeline(client: pg.Client): Promise<boolean> {
   const [row] = await queriesWithin(client, timeoutMs)<{ readonly settled: boolean }>(timelineSettledSql, []);
   return row?.settled === true;
+}
+
+/** PGOPTIONS for a backup tool's session at this server. */
+export async function backupSessionOptions(client: pg.Client): Promise<string> {
+  const sql = "select where current_setting('transaction_timeout', true) is not null";
+  const hasTimeout = (await queriesWithin(client, timeoutMs)(sql, [])).length > 0;
+  return withoutLimits(process.env['PGOPTIONS']) + (hasTimeout ? ' -c transaction_timeout=0' : '');
 }
 
 /** It has its own connection, because it may take minutes. */

@@ -7,13 +7,10 @@ import { chmodSync, cpSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
-import { runProgram } from '../../../src/process/run-command.js';
 import { freePort } from '../../../src/testbed/free-port.js';
-import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, program } from '../../support/command-line.js';
 import { RenderedChart, whyNoHelm } from '../../support/kubernetes-chart.js';
-import { whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -25,25 +22,15 @@ interface Process {
   readonly ended: Promise<unknown[]>;
 }
 
-describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || whyNoPgBackRest() }, () => {
+describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() }, () => {
   const cluster = new RunCluster();
   const groups = new Set<number>();
   const path = (name: string): string => join(cluster.folder, name);
   let rendered: RenderedChart;
 
   before(async () => {
-    rendered = new RenderedChart(`
-      backup: {enabled: true, existingClaim: backups}
-      hba: [local all all scram-sha-256]`);
-    await cluster.prepare(() => ({
-      PGKEEPER_SETTINGS_FILE: cluster.file(
-        'settings',
-        `pg_keeper.backup_status_file = '${path('status')}'\narchive_mode = on\narchive_command = 'pgbackrest --config=${path('pgbackrest.conf')} --stanza=db-pgkeeper archive-push %p'\n`,
-      ),
-      PGKEEPER_HBA_FILE: cluster.file('rules', ''),
-    }));
-    // Empty nodes read the repository before they create the cluster.
-    cluster.file('pgbackrest.conf', `[global]\nrepo1-path=${freshFolder(cluster.folder, 'backups')}\n`);
+    rendered = new RenderedChart('');
+    await cluster.prepare();
     // The owner of the servers may have no access to the clone or to this Node.js.
     cpSync(join(program, '..'), path('dist'), { recursive: true });
     cpSync(join(program, '../../package.json'), path('package.json'));
@@ -135,60 +122,6 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() || 
     assert.match(await hook({ PGPASSWORD: 'another' }), /^0 /);
     assert.match(await hook({ PGPASSWORD: 'another', ...service(3, 2) }), /^1 .*the same password/s);
   });
-
-  cluster.step(
-    'no client rule stops a backup, its end is recorded, and a failed login is logged',
-    async () => {
-      const [master] = cluster.nodes;
-      const socket = master.server.text('postmaster.pid').split('\n')[4] ?? '';
-      // The chart admits a superuser only at the socket.
-      const grant = 'grant set on parameter pg_keeper.backup_command to pgkeeper';
-      const granted = await runProgram(
-        join(installation.binDirectory, 'psql'),
-        ['-X', '-h', socket, '-p', `${master.port}`, '-U', 'postgres', '-c', grant],
-        { timeoutMs: 30_000, asOwnerOf: master.server.data },
-      );
-      assert.ok(granted.ok, granted.output);
-      cluster.file('rules', rendered.file('pg_hba.conf'));
-      await master.shows(/reloaded/);
-      const configuration = rendered
-        .file('pgbackrest.conf')
-        .replace(/=(?:\/tmp)?\/(backups|pgbackrest.*)/g, `=${cluster.folder}/$1`)
-        .replace('/var/lib/pgkeeper/data', master.server.data)
-        .replace('socket-path=/tmp', `socket-path=${socket}\npg1-port=${master.port}`);
-      const variables = {
-        PGBACKREST_CONFIG: cluster.file('pgbackrest.conf', configuration),
-        PGHOST: socket,
-        PGPORT: `${master.port}`,
-        PGPASSFILE: path('secret/pgpass'),
-        STATUS_FILE: path('status'),
-      };
-      const lockedOut = startContainer('backup', { ...variables, PGPASSWORD: 'wrong' });
-      await untilLogged(lockedOut, /A backup is due since .* cannot take it: .*authentication failed/);
-      assert.equal(readFileOrEmpty(path('status')), '0 86400\n');
-      const PGOPTIONS = '-c pg_keeper.backup_command=my-backup';
-      await untilLogged(startContainer('backup', { ...variables, PGOPTIONS }), /left to the worker/);
-      const since = Math.floor(Date.now() / 1000);
-      await untilLogged(startContainer('backup', variables), /The full backup is complete/);
-      await until('the end is recorded', () => Number.parseInt(readFileOrEmpty(path('status')), 10) >= since);
-      const now = start(['pgkeeper', 'backup', 'now'], { ...rendered.variables('backup'), ...variables });
-      assert.equal((await now.ended)[0], 0, now.output);
-      assert.match(now.output, /incremental backup on db-pgkeeper-0 is done/);
-      const run = async (...command: readonly string[]): Promise<string> => {
-        const started = start(command, { ...rendered.variables('backup'), ...variables });
-        return started.ended.then(() => started.output);
-      };
-      const stanza = path('backups/backup/db-pgkeeper');
-      chmodSync(stanza, 0o500);
-      assert.match(await run('pgkeeper', 'backup', 'now'), /the backup failed/);
-      await until('the failure is a finding', async () =>
-        /the last backup failed: .*Permission denied/.test(
-          await run('psql', '-XAtwc', 'table pgkeeper.findings'),
-        ),
-      );
-      chmodSync(stanza, 0o750);
-    },
-  );
 
   cluster.step('HAProxy listens on IPv4 and IPv6, and takes nodes with IPv6 addresses', async (context) => {
     if (!/ lo$/m.test(readFileOrEmpty('/proc/net/if_inet6')))

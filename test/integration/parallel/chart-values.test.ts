@@ -21,6 +21,20 @@ const allContainers = `${backup}tls: {existingSecret: tls}\nauth: {existingSecre
 const settingsOf = (values: string): string => new RenderedChart(values).file('postgresql.conf');
 
 describe('the values of the chart', { skip: whyNoHelm() }, () => {
+  test("only a new release gets pgBackRest's recommended options", () => {
+    const options = (values: string, ...flags: string[]) =>
+      new RenderedChart(values, flags)
+        .file('pgbackrest.conf')
+        .match(/^(compress|repo1-b).*/gm)
+        ?.join();
+    assert.equal(options(backup), 'compress-type=zst,repo1-block=y,repo1-bundle=y');
+    assert.equal(options(backup, '--is-upgrade'), 'compress-type=lz4');
+    assert.equal(
+      options('backup: {options: {repo1-block: n, compress-type: null}}'),
+      'repo1-block=n,repo1-bundle=y',
+    );
+  });
+
   test('only a new release without a retention keeps 14 days', () => {
     const retention = (values: string, ...flags: string[]) =>
       new RenderedChart(values, flags)
@@ -200,7 +214,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     const { RETRIES, PGKEEPER_TARGET_TIME, PGKEEPER_FROM_BACKUP = '' } = rendered.variables('postgres');
     assert.deepEqual([RETRIES, PGKEEPER_TARGET_TIME], ['0', '2026-03-01 12:00:00+01']);
     assert.match(PGKEEPER_FROM_BACKUP, /--stanza=20260301 /);
-    assert.equal(rendered.variables('backup')['AT'], '2:30');
+    assert.match(rendered.file('postgresql.conf'), /backup_at = '2:30'/);
     assert.match(rendered.file('pg_hba.conf'), /^host a .*\nhost b /m);
     assert.match(rendered.file('postgresql.conf'), /pg_keeper.auto_rejoin = 'off'.*libraries = 'a, b'\n$/s);
     assert.match(rendered.file('pgbackrest.conf'), /delta=n\n.*log-level-console=off\n.*repo1-bundle=y\n/s);
@@ -236,6 +250,9 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     const own = 'settings: {pg_keeper.backup_command: my-backup}';
     assert.match(settingsOf(own), /backup_command = 'my-backup'/);
     assert.doesNotMatch(settingsOf(backup), /backup_command/);
+    const schedule = 'backup: {enabled: true, existingClaim: b, every: 90m, fullEvery: 2w}';
+    assert.match(settingsOf(schedule), /backup_every = '90min'\n.*backup_full_every = '14d'/);
+    assert.throws(() => settingsOf(schedule.replace('2w', '53w')), /backup.fullEvery is longer than/);
     assert.throws(() => settingsOf(backup + own), /schedules the backups already/);
   });
 
@@ -295,7 +312,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(rendered.container('certificate').resources.limits, { memory: '64Mi' });
   });
 
-  test('a cloud role, a private CA and a proxy reach both containers that run pgBackRest', () => {
+  test('a cloud role, a private CA and a proxy reach the container that runs pgBackRest', () => {
     const rendered = new RenderedChart(`
       backup: {enabled: true, options: {repo1-type: s3, repo1-s3-key-type: web-id}}
       serviceAccount: {create: true, annotations: {role: backups}}
@@ -306,11 +323,8 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     const pod = rendered.manifest('StatefulSet').spec?.template?.spec;
     assert.equal(pod?.['serviceAccountName'], 'db-pgkeeper');
     assert.match(JSON.stringify(pod?.['volumes']), /store-ca/);
-    for (const name of ['postgres', 'backup']) {
-      assert.equal(rendered.variables(name)['HTTPS_PROXY'], 'proxy.invalid');
-      assert.ok(rendered.container(name).volumeMounts.some(({ mountPath }) => mountPath === '/ca'));
-    }
-    assert.equal(rendered.variables('backup')['PGUSER'], 'pgkeeper');
+    assert.equal(rendered.variables('postgres')['HTTPS_PROXY'], 'proxy.invalid');
+    assert.ok(rendered.container('postgres').volumeMounts.some(({ mountPath }) => mountPath === '/ca'));
   });
 
   test('both Services for clients take the source ranges', () => {
@@ -391,7 +405,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.equal(variables['PGKEEPER_PEER_CA_FILE'], '/etc/pgkeeper/tls/ca.crt');
     assert.deepEqual(misspeltVariables(variables), []);
     // These log in with the registered conninfos, also while the verification is being turned off.
-    for (const name of ['postgres', 'backup', 'check'])
+    for (const name of ['postgres', 'check'])
       assert.ok(
         usual.container(name).volumeMounts.some(({ mountPath }) => mountPath === '/etc/pgkeeper/tls'),
         name,
@@ -410,9 +424,10 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       new RenderedChart(allContainers, upgrade),
     );
     // An image of 0.4.0 gets no variable that it does not know.
+    const values = allContainers.replace(backup, '');
     assert.deepEqual(
-      new RenderedChart(`${allContainers}image: {tag: 0.4.0}`).variables('postgres'),
-      new RenderedChart(allContainers, [], released).variables('postgres'),
+      new RenderedChart(`${values}image: {tag: 0.4.0}`).variables('postgres'),
+      new RenderedChart(values, [], released).variables('postgres'),
     );
   });
 });

@@ -66,6 +66,17 @@ backups into days. Charts before 0.8.0 kept two full backups. It runs once, beca
     {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
   {{- end }}
 {{- end }}
+{{- /* Likewise, only a new release gets the options that pgBackRest recommends. An upgraded one keeps what it has. */}}
+{{- if not (hasKey .Values.backup "hasRetention") }}
+  {{- $lines := "compress-type=zst\nrepo1-bundle=y\nrepo1-block=y" }}
+  {{- if .Release.IsUpgrade }}
+    {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "compress-type=lz4" }}
+  {{- end }}
+  {{- range regexFindAll "(?m)^(compress-type|repo1-bundle|repo1-block)=.*$" $lines -1 }}
+    {{- $line := splitList "=" . }}
+    {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
+  {{- end }}
+{{- end }}
 {{- $_ := set .Values.backup "hasRetention" true }}
 {{- end -}}
 
@@ -109,4 +120,9 @@ hook: {}
 {{- $unit := regexFind "[A-Za-z]+$" . }}
 {{- $factors := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
 {{- mulf (trimSuffix $unit .) (get $factors $unit) | int64 }}
+{{- end -}}
+
+{{/* A duration of the chart, as the worker's settings take it. */}}
+{{- define "pgkeeper.duration" -}}
+{{- if hasSuffix "w" . }}{{ trimSuffix "w" . | atoi | mul 7 }}d{{ else }}{{ replace "m" "min" . }}{{ end }}
 {{- end -}}

@@ -68,6 +68,17 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if .Values.backup.enabled }}
+{{- if regexMatch "^v?0[.][4-6]([.][0-9]+)?($|[-_@])" (.Values.image.tag | default "") }}
+{{- fail "backup.enabled needs an image of pgkeeper 0.7.0 or later. Change image.tag." }}
+{{- end }}
+{{- $seconds := dict "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 }}
+{{- range $name, $value := pick .Values.backup "every" "fullEvery" }}
+{{- if gt (mul (regexFind "[0-9]+" $value | atoi) (get $seconds (regexFind "[a-z]" $value))) (mul 366 86400) }}
+{{- fail (printf "backup.%s is longer than the limit of 366d. Shorten it." $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- range keys .Values.backup.options }}
 {{- if regexMatch "(s3-key-secret|s3-token|azure-key|cipher-pass|passphrase|customer-key)$" . }}
 {{- fail (printf "backup.options would put %s into a ConfigMap. Put it into a Secret as PGBACKREST_%s, and name that in backup.existingSecret." . (upper . | replace "-" "_")) }}

@@ -1,7 +1,12 @@
 {{- include "pgkeeper.normalize" . -}}
 {{- $name := include "pgkeeper.name" . }}
 {{- $settings := dict "pg_keeper.cluster_name" $name }}
-{{- if .Values.backup.enabled }}{{ $_ := set $settings "archive_timeout" "4min" }}{{ end }}
+{{- if .Values.backup.enabled }}
+{{- $_ := set $settings "archive_timeout" "4min" }}
+{{- $_ := set $settings "pg_keeper.backup_at" .Values.backup.at }}
+{{- $_ := set $settings "pg_keeper.backup_every" (include "pgkeeper.duration" .Values.backup.every) }}
+{{- $_ := set $settings "pg_keeper.backup_full_every" (include "pgkeeper.duration" .Values.backup.fullEvery) }}
+{{- end }}
 {{- /* Without this line, a node of 0.4.0 lowers its limit to 10 GB, which can invalidate slots. It also reads this file during an upgrade. */}}
 {{- $quarter := div (include "pgkeeper.bytes" .Values.persistence.size) (mul 4 1024 1024) }}
 {{- $versionBefore := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "metadata" "labels" "app.kubernetes.io/version" "" }}

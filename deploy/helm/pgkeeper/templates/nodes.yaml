@@ -3,25 +3,6 @@
 {{- $token := include "pgkeeper.tokenSecret" . }}
 {{- $tls := .Values.tls.existingSecret }}
 {{- $usesRepository := include "pgkeeper.usesRepository" . }}
-{{- define "pgkeeper.serverMounts" -}}
-- {name: data, mountPath: /var/lib/pgkeeper}
-- {name: tmp, mountPath: /tmp}
-- {name: hosts, mountPath: /etc/hosts, subPath: hosts}
-- {name: configuration, mountPath: /etc/pgkeeper/configuration}
-{{- if .Values.tls.existingSecret }}
-- {name: tls, mountPath: /etc/pgkeeper/tls}
-{{- end }}
-{{- if and (include "pgkeeper.usesRepository" .) .Values.backup.existingClaim }}
-- {name: backups, mountPath: /backups}
-{{- end }}
-{{- range .Values.extraVolumeMounts }}
-- {{ toJson . }}
-{{- end }}
-{{- end }}
-{{- define "pgkeeper.backupVariables" -}}
-- {name: PGBACKREST_CONFIG, value: /etc/pgkeeper/configuration/pgbackrest.conf}
-- {name: PGBACKREST_STANZA, value: {{ include "pgkeeper.stanza" . | quote }}}
-{{- end }}
 {{- /* No client rule can shut this login out, and the file has the password that works. */}}
 {{- define "pgkeeper.localLogin" -}}
 - {name: PGUSER, value: pgkeeper}
@@ -29,9 +10,8 @@
 - {name: PGPASSFILE, value: /tmp/pgkeeper/pgpass}
 - {name: PGOPTIONS, value: -c statement_timeout=0 -c idle_session_timeout=0}
 {{- end }}
-{{- $statusFile := "/tmp/backup-status" }}
 {{- $annotations := dict "kubectl.kubernetes.io/default-container" "postgres" }}
-{{- /* A new repository needs its stanza and a first backup, which a new pod makes at once. */}}
+{{- /* A new repository needs its stanza and a first backup, which a master makes after its start. */}}
 {{- if .Values.backup.enabled }}{{ $_ := set $annotations "checksum/backup-options" (toJson .Values.backup.options | sha256sum) }}{{ end }}
 {{- if .Values.metrics.annotations }}{{ $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "8008") }}{{ end }}
 apiVersion: apps/v1
@@ -96,9 +76,6 @@ spec:
             {{- if not (include "pgkeeper.isImage040" .) }}
             - {name: PGKEEPER_CREATE_ON_REQUEST, value: 'on'}
             - {name: PGKEEPER_SLOT_SHARE, value: '25'}
-            {{- if .Values.backup.enabled }}
-            - {name: PGKEEPER_BACKUP_STATUS_FILE, value: {{ $statusFile }}}
-            {{- end }}
             {{- end }}
             {{- /* An image before 0.10.0 would warn of this variable. */}}
             {{- if and $token (not (include "pgkeeper.isImageBefore010" .)) }}
@@ -130,6 +107,8 @@ spec:
                 {{- if .Values.backup.enabled }}
                 archive_mode=on
                 archive_command=pgbackrest archive-push %p
+                {{- /* No client rule can shut this login out. A variable that is meant for the user's psql must not change it. */}}
+                pg_keeper.backup_command=unset PGSERVICE; export PGPASSFILE=/tmp/pgkeeper/pgpass PGBACKREST_PG1_USER=pgkeeper; pgbackrest stanza-create && pgbackrest --type=%v backup
                 {{- end }}
             {{- if not .Values.createCluster }}
             - {name: PGKEEPER_NO_CREATE, value: '1'}
@@ -148,7 +127,8 @@ spec:
             {{- end }}
             {{- end }}
             {{- if $usesRepository }}
-            {{- include "pgkeeper.backupVariables" . | nindent 12 }}
+            - {name: PGBACKREST_CONFIG, value: /etc/pgkeeper/configuration/pgbackrest.conf}
+            - {name: PGBACKREST_STANZA, value: {{ include "pgkeeper.stanza" . | quote }}}
             {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
@@ -173,7 +153,19 @@ spec:
             failureThreshold: 18
           resources: {{ toJson .Values.resources }}
           volumeMounts:
-            {{- include "pgkeeper.serverMounts" . | nindent 12 }}
+            - {name: data, mountPath: /var/lib/pgkeeper}
+            - {name: tmp, mountPath: /tmp}
+            - {name: hosts, mountPath: /etc/hosts, subPath: hosts}
+            - {name: configuration, mountPath: /etc/pgkeeper/configuration}
+            {{- if $tls }}
+            - {name: tls, mountPath: /etc/pgkeeper/tls}
+            {{- end }}
+            {{- if and $usesRepository .Values.backup.existingClaim }}
+            - {name: backups, mountPath: /backups}
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
             - {name: shared-memory, mountPath: /dev/shm}
             - {name: passwords, mountPath: /etc/pgkeeper/passwords}
             {{- if $token }}
@@ -185,31 +177,6 @@ spec:
             {{- if .Values.initScripts }}
             - {name: init-scripts, mountPath: /docker-entrypoint-initdb.d}
             {{- end }}
-        {{- if .Values.backup.enabled }}
-        - name: backup
-          {{- include "pgkeeper.container" . | nindent 10 }}
-          {{- include "pgkeeper.script" (list . "back-up.sh") | nindent 10 }}
-          env:
-            - {name: AT, value: {{ quote .Values.backup.at }}}
-            - {name: EVERY, value: {{ .Values.backup.every }}}
-            - {name: FULL_EVERY, value: {{ .Values.backup.fullEvery }}}
-            - {name: STATUS_FILE, value: {{ $statusFile }}}
-            - {name: PGBACKREST_PG1_USER, value: pgkeeper}
-            {{- include "pgkeeper.localLogin" . | nindent 12 }}
-            {{- include "pgkeeper.backupVariables" . | nindent 12 }}
-            {{- /* A variable that is meant for the user's psql must not change this login. */}}
-            {{- range .Values.env }}
-            {{- if not (regexMatch "^PG(HOST|HOSTADDR|PORT|USER|DATABASE|PASSWORD|PASSFILE|SERVICE|OPTIONS|TARGETSESSIONATTRS|BACKREST_PG1_USER)$" .name) }}
-            - {{ toJson . }}
-            {{- end }}
-            {{- end }}
-          {{- with .Values.backup.existingSecret }}
-          envFrom: [{secretRef: {name: {{ quote . }}}}]
-          {{- end }}
-          resources: {{ toJson .Values.backup.resources }}
-          volumeMounts:
-            {{- include "pgkeeper.serverMounts" . | nindent 12 }}
-        {{- end }}
         {{- if and $tls .Values.image.tag (ne .Values.image.tag .Chart.AppVersion) }}
         - name: certificate
           {{- include "pgkeeper.container" . | nindent 10 }}

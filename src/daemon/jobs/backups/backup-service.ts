@@ -7,6 +7,7 @@ import {
   type BackupHistory,
   type BackupOutcome,
   type BackupType,
+  backupSessionOptions,
   checkpointForBackup,
   hasCheckpointOnTimeline,
   readBackupHistory,
@@ -14,6 +15,7 @@ import {
   recordBackupStart,
 } from '../../../postgres/upkeep/backups.js';
 import { type RestoreTest, readLatestTests } from '../../../postgres/upkeep/restore-tests.js';
+import { findPgBackRest } from '../../../process/archive/pgbackrest-call.js';
 import { BackupProcess } from '../../../process/backup-process.js';
 import { recordFormatSettings } from '../../../process/format-settings.js';
 import { prepareHook } from '../../../process/hook.js';
@@ -151,7 +153,6 @@ export class BackupService {
     }
     this.#readAt = performance.now();
     this.#history = await readHistory(client);
-    // Without a command, the row may be that of the chart's container.
     if (this.#history.runningSince !== null && this.#process === null && this.#mayWrite() && this.isOn) {
       const detail = 'its node stopped being master before it recorded a result';
       await recordBackupEnd(client, null, { state: 'interrupted', endedAt: Date.now(), detail });
@@ -209,8 +210,10 @@ export class BackupService {
     await recordFormatSettings(dataDirectory).catch((error: unknown) =>
       logger.info(`the backup lacks the formats and locales of this node: ${maskedMessageOf(error)}`),
     );
+    // A timeout of the server or of a role would end pgBackRest's session. Another tool may log in through a pool.
+    const options = findPgBackRest(line, 'backup') && { PGOPTIONS: await backupSessionOptions(client) };
     await recordBackupStart(client, startedAt, nodeName, type);
-    this.#process = BackupProcess.start(dataDirectory, startedAt, line, environment);
+    this.#process = BackupProcess.start(dataDirectory, startedAt, line, { ...environment, ...options });
     logger.info(`backup_command started (${type})`);
     // A switchover may have begun during the write.
     this.review();

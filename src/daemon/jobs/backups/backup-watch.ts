@@ -110,16 +110,14 @@ export class BackupWatch {
     const intervalMs = (status.intervalSeconds ?? 0) * 1000 || this.#options.settings().backupEveryMs;
     const endedAt = Math.max(status.endedAt * 1000, this.#endedElsewhereAt);
     const since = endedAt || (history?.firstAttemptAt ?? watchedSince);
-    // The chart's container records its runs too. A later backup of another scheduler ends the failure.
-    const last = this.#options.service.history?.lastFailure;
-    const hasFailed = last?.state === 'failed' && (isOn || last.endedAt > endedAt);
+    const last = history?.lastFailure;
     return {
       endedAt,
       intervalMs,
       isScheduled: isOn,
       isOverdue: Date.now() - since > overdueIntervals * intervalMs,
       runningSince: history?.runningSince ?? null,
-      failure: error ?? (hasFailed ? last.detail : null),
+      failure: error ?? (last?.state === 'failed' ? last.detail : null),
     };
   }
 

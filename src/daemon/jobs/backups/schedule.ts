@@ -1,4 +1,4 @@
-/** When the next backup is due, and of which type. Pure. The chart's back-up.sh has the same periods. */
+/** When the next backup is due, and of which type. Pure. */
 import type { BackupHistory, BackupType } from '../../../postgres/upkeep/backups.js';
 import type { Settings } from '../../../settings/settings.js';
 
