@@ -9,7 +9,7 @@ const servers = (...names) => names.map((name) => `integration/servers/${name}`)
 /** The files that test a folder beyond the unit tests. The longest matching beginning of a path decides. */
 export const testsOfFolders = {
   'site/': parallel('manual-site'),
-  'deploy/helm/': parallel('chart-values', 'chart-scripts'),
+  'deploy/helm/': parallel('chart-values', 'chart-scripts', 'chart-backups'),
   'extension/src/': mainPaths.gate,
   'extension/': [...mainPaths.registry, ...servers('registry-upgrade', 'registry-rights')],
   'migrations/': servers('registry-install', 'registry-upgrade'),
@@ -51,7 +51,7 @@ export const testsOfFolders = {
     'proxy-install',
   ),
   'src/upgrade/': parallel('major-upgrade'),
-  'src/setup/backup/': parallel('backup-setup', 'backup-s3', 'backup-own-files'),
+  'src/setup/backup/': parallel('backup-setup', 'backup-s3', 'backup-own-files', 'backup-last-release'),
   'src/setup/host-setup/': parallel('host-setup', 'host-setup-s3'),
   'src/setup/proxy/': parallel(
     'haproxy',

@@ -81,7 +81,7 @@ export class BackedUpCluster extends LoopbackCluster {
   async untilArchived(segment: string): Promise<string> {
     return until(
       `${segment} is archived`,
-      () => this.filesLike(new RegExp(`${segment}-\\w+\\.lz4$`))[0],
+      () => this.filesLike(new RegExp(`${segment}-\\w+\\.zst$`))[0],
       60_000,
     );
   }

@@ -58,5 +58,5 @@ export async function createServer(cluster: LoopbackCluster, host: SetupHost): P
   }
 }
 
-export const startWorker = (host: SetupHost): void =>
-  host.startWorker(program, environmentBeside(join(etc(host), 'postgresql.conf')));
+export const startWorker = (host: SetupHost, path = program): void =>
+  host.startWorker(path, environmentBeside(join(etc(host), 'postgresql.conf')));

@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runShell } from '../../src/process/run-command.js';
+import { recommendedLines } from '../../src/setup/backup/own-options.js';
 import { firstRelease } from '../../src/setup/backup/pgbackrest.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { installation } from './setup-host.js';
@@ -30,10 +31,8 @@ export class PgBackRest {
     const repository = freshFolder(cluster.folder, 'repository');
     const file = join(cluster.folder, 'pgbackrest.conf');
     const options = `repo1-path=${repository}\nlock-path=${repository}/lock\nspool-path=${repository}/spool`;
-    writeFileSync(
-      file,
-      `[global]\n${options}\nlog-level-file=off\ncompress-type=lz4\nstart-fast=y\n${more}\n`,
-    );
+    const usual = recommendedLines(pgBackRestRelease(), 1).map(({ text }) => text);
+    writeFileSync(file, ['[global]', options, 'log-level-file=off', ...usual, more, ''].join('\n'));
     this.repository = repository;
     this.tool = `pgbackrest --config=${file} --stanza=main`;
   }

@@ -20,6 +20,8 @@ export interface Condition {
   readonly shownBy: readonly View[];
   /** A warning that only `check` finds, and that can begin in a running cluster. The workers look for it too. */
   readonly isFault?: true;
+  /** `check` shows it, although its level is ok. */
+  readonly isAdvice?: true;
 }
 
 export interface Advice {
@@ -95,6 +97,11 @@ export function finding(
 /** A warning of `check` that is no mere advice. */
 export function faultAbout(node: string | null, topic: string, text: string, fix: string | null): Finding {
   return { ...about('warning', node, topic, text, fix), isFault: true };
+}
+
+/** Something to know, which the user may have chosen, or cannot change. */
+export function adviceAbout(node: string, topic: string, text: string, fix: string): Finding {
+  return { ...about('ok', node, topic, text, fix), isAdvice: true };
 }
 
 /** A problem that only `check` lists. Its topic serves as its code. */

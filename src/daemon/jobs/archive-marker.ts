@@ -1,9 +1,11 @@
-/** Lets a master put the marker of its timeline into pgBackRest's archive (timeline-marker.ts). */
+/** Lets a master put the marker of its timeline (timeline-marker.ts) and the list of nodes into pgBackRest's archive. */
 import type { Logger } from '../../logging.js';
 import type { LocalArchiver } from '../../postgres/upkeep/archiver.js';
 import { pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';
+import { pushNodes } from '../../process/archive/records.js';
 import { Repository } from '../../process/archive/repository.js';
 import { pushMarker } from '../../process/archive/timeline-marker.js';
+import type { KnownNode } from '../../process/known-nodes.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 
@@ -27,9 +29,13 @@ export class ArchiveMarker {
   }
 
   /** Returns at once. After a failure, the next call tries again. */
-  start(dataDirectory: string, { systemIdentifier, timeline, command }: LocalArchiver): void {
+  start(
+    dataDirectory: string,
+    { systemIdentifier, timeline, command }: LocalArchiver,
+    nodes: readonly KnownNode[],
+  ): void {
     const call = pgBackRestCallOf(command);
-    const key = [systemIdentifier, timeline, command].join();
+    const key = JSON.stringify([systemIdentifier, timeline, command, nodes]);
     if (call === null || timeline === null || this.#running !== null || key === this.#doneFor) return;
     this.#running = new AbortController();
     const { signal } = this.#running;
@@ -38,6 +44,7 @@ export class ArchiveMarker {
         signal.throwIfAborted();
         const writer = new Repository(call, dataDirectory, { environment, signal });
         await pushMarker(writer, dataDirectory, timeline);
+        await pushNodes(writer, dataDirectory, nodes);
         this.#doneFor = key;
       })
       .catch((error: unknown) => {

@@ -16,8 +16,9 @@ import {
 } from '../../process/archive/compare-archive.js';
 import { fillGap, type GapRequest } from '../../process/archive/fill-gap.js';
 import { findEmptiedBase } from '../../process/archive/lost-files.js';
-import { pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';
-import { Repository, type StoredBackup } from '../../process/archive/repository.js';
+import { findPgBackRest, pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';
+import { carryRetentionOver } from '../../process/archive/records.js';
+import { NoStanza, Repository, type StoredBackup } from '../../process/archive/repository.js';
 import type { History } from '../../process/copy/timelines.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { maskedMessageOf } from '../../text/error-text.js';
@@ -35,7 +36,9 @@ export interface RepairOptions {
   /** `foreign` may have changed. */
   readonly onChange: () => void;
   readonly onNoMarker: () => void;
-  readonly requestFullBackup: () => Promise<unknown>;
+  readonly backupCommand: () => string;
+  /** With a time, only if the schedule counts on a backup from before it. */
+  readonly requestFullBackup: (unlessSince?: number) => Promise<unknown>;
 }
 
 export interface RepairTask {
@@ -60,8 +63,10 @@ export class ArchiveRepair {
   /** Replaces the usual period after a run that did not finish. */
   #pauseMs: number | null = null;
   #hasSeenFork = false;
+  #hasAskedForFirst = false;
   /** The backup after which a gap is known. One report is enough until the next backup, which the report has caused. */
   #gapAfter: string | null = null;
+  #carriedTo = '';
   #lostLabel: string | null = null;
   #hasWarned = false;
   #foreign: ForeignTimeline | null = null;
@@ -99,7 +104,12 @@ export class ArchiveRepair {
   start(task: RepairTask): void {
     if (this.#running !== null) return;
     if (this.#last === null || setUpOf(this.#last.local) !== setUpOf(task.local))
-      [this.#comparer, this.#hasSeenFork, this.#pauseMs] = [new ArchiveComparer(), false, null];
+      [this.#comparer, this.#hasSeenFork, this.#hasAskedForFirst, this.#pauseMs] = [
+        new ArchiveComparer(),
+        false,
+        false,
+        null,
+      ];
     const running = new AbortController();
     this.#running = running;
     void this.#run(task, running.signal)
@@ -116,7 +126,11 @@ export class ArchiveRepair {
     const repository = new Repository(call, dataDirectory, options);
     const writer = new Repository(pgBackRestCallOf(local.command, true) ?? call, dataDirectory, options);
     const request = { ...local, dataDirectory, repository, writer, history };
-    const found = await this.#comparer.compare(request, !this.#hasSeenFork);
+    const since = Date.now();
+    const found = await this.#comparer.compare(request, !this.#hasSeenFork).catch(async (error: unknown) => {
+      if (error instanceof NoStanza) await this.#fillNewRepository('stanza-create', since);
+      throw error;
+    });
     signal.throwIfAborted();
     this.#foreign = found.foreign;
     this.#options.onChange();
@@ -124,11 +138,22 @@ export class ArchiveRepair {
     const isDone = found.missing.length === 0 || (await this.#repair(task, request, found, signal));
     if (found.gap.length === 0) this.#gapAfter = null;
     this.#hasSeenFork ||= isDone;
-    if (found.base !== undefined) await this.#checkBase(request, found.base);
+    if (found.base === undefined) await this.#fillNewRepository('backup', since);
+    else await this.#checkBase(request, found.base);
     [this.#pauseMs, this.#hasWarned] = [isDone ? null : yieldMs, false];
   }
 
+  /** The schedule goes by pgkeeper.backups, which does not know that the repository or the stanza is another one now. */
+  async #fillNewRepository(action: string, since: number): Promise<void> {
+    if (this.#hasAskedForFirst || findPgBackRest(this.#options.backupCommand(), action) === null) return;
+    await this.#options.requestFullBackup(since);
+    this.#hasAskedForFirst = true;
+  }
+
   async #checkBase(request: GapRequest, base: StoredBackup): Promise<void> {
+    if (this.#carriedTo !== base.archive)
+      await carryRetentionOver(request.repository, request.dataDirectory, base);
+    this.#carriedTo = base.archive;
     const label = await findEmptiedBase(request.repository, base);
     if (label === null || label === this.#lostLabel) return;
     // A lost mount looks like an empty folder, and a backup that has just ended expires an older one.

@@ -32,13 +32,14 @@ import {
   openGapAt,
   readPresence,
 } from '../../postgres/upkeep/archiver.js';
-import { requestBackup } from '../../postgres/upkeep/backups.js';
+import { isLastBackupOlder, requestBackup } from '../../postgres/upkeep/backups.js';
 import { archivePending, formatRanges } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
 import { pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';
 import { rangeText, wholeSegmentsOf } from '../../process/archive/unarchived-timelines.js';
 import { segmentName, segmentStart } from '../../process/copy/wal-files.js';
 import type { Disk } from '../../process/disk/disk.js';
+import type { KnownNode } from '../../process/known-nodes.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
@@ -61,7 +62,7 @@ const grace = { times: 4, shortestMs: 10_000, longestMs: 60_000, timesWithWorker
 export interface ArchiveUpkeepOptions {
   readonly settings: () => Settings;
   readonly situation: () => Situation;
-  readonly worker: Pick<Worker, 'isDrill' | 'view'>;
+  readonly worker: Pick<Worker, 'isDrill' | 'view' | 'otherNodes' | 'conninfoOf'>;
   readonly disk: Disk;
   readonly logger: Logger;
   readonly note: (note: Note) => void;
@@ -108,11 +109,15 @@ export class ArchiveUpkeep {
       periodOf,
       onChange,
       onNoMarker: () => this.#marker.reset(),
-      requestFullBackup: () =>
+      backupCommand: () => options.settings().backupCommand,
+      requestFullBackup: (unlessSince) =>
         withClient(
           options.settings().ownConninfo,
           { applicationName: 'pgkeeper backup', connectTimeoutMs: 3000 },
-          (client) => requestBackup(client, 'full'),
+          async (client) => {
+            if (unlessSince === undefined || (await isLastBackupOlder(client, unlessSince)))
+              await requestBackup(client, 'full');
+          },
         ),
     });
     this.#probe = new ArchiveProbe(onChange);
@@ -176,7 +181,7 @@ export class ArchiveUpkeep {
       this.#repair.reset();
       this.#probe.reset();
     } else {
-      this.#marker.start(dataDirectory, local);
+      this.#marker.start(dataDirectory, local, this.#nodes());
       await this.#probe.review(dataDirectory, call, local);
     }
     this.#publish();
@@ -186,6 +191,14 @@ export class ArchiveUpkeep {
     } else await this.#evaluateFormerMaster(client, local);
     const isCurrent = !local.inRecovery || local.timeline === this.#sample?.timeline;
     if (isCurrent && interruptions === this.#interruptions) this.#archiveInBackground(local);
+  }
+
+  #nodes(): readonly KnownNode[] {
+    const { worker, settings } = this.#options;
+    return [settings().nodeName, ...worker.otherNodes().map(({ name }) => name)].sort().flatMap((name) => {
+      const conninfo = worker.conninfoOf(name);
+      return conninfo === null ? [] : { name, conninfo };
+    });
   }
 
   /** A drill has the settings of production. */

@@ -35,3 +35,27 @@ export async function withScratchFile<T>(
     await removeEntryAsync(folder);
   }
 }
+
+/** pgBackRest 2.55 gives up an unreachable storage after six times this, plus 25 s. Its default is a minute. */
+const usualIoTimeoutSeconds = 8;
+
+let lastPush: Promise<unknown> = Promise.resolve();
+
+/** Writes or replaces a small file beside the history files. Pushes take turns, because they share their files here and there. */
+export function pushRecord(
+  writer: Pick<Repository, 'run'>,
+  dataDirectory: string,
+  name: string,
+  text: string,
+  ioTimeoutSeconds = usualIoTimeoutSeconds,
+): Promise<void> {
+  // Backup tools skip this folder.
+  const path = join('pgsql_tmp/pgkeeper.marker', name);
+  const result = lastPush.then(() =>
+    withScratchFile(dataDirectory, path, text, () =>
+      pushCopy(writer, path, `--io-timeout=${ioTimeoutSeconds}`),
+    ),
+  );
+  lastPush = result.catch(() => undefined);
+  return result;
+}

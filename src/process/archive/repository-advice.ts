@@ -5,7 +5,7 @@
 import { oneLine } from '../../text/one-line.js';
 import { shellWord } from '../../text/shell-word.js';
 import { causeOf } from '../backup-output.js';
-import { parseJson } from './repository.js';
+import { noStanzaCodes, parseJson, readableCodes } from './repository.js';
 
 export interface RepositoryAdvice {
   readonly repo: number;
@@ -26,9 +26,6 @@ interface Stanza {
   readonly backup: readonly { readonly database: { readonly id: number; readonly 'repo-key': number } }[];
 }
 
-/** The status codes of `info`. */
-const codes = { readable: [0, 2], noStanza: [1, 3] };
-
 /** `info` is the output of `pgbackrest --output=json info` for one stanza. */
 export function repositoryAdvice(info: string, backupCommand: string): readonly RepositoryAdvice[] {
   const [stanza] = parseJson<readonly Stanza[]>(info);
@@ -37,12 +34,12 @@ export function repositoryAdvice(info: string, backupCommand: string): readonly 
     const advice = (text: string, fix: string, awaitsBackup = false): RepositoryAdvice[] => [
       { repo, awaitsBackup, text: `pgBackRest's repo${repo} ${text}`, fix },
     ];
-    if (codes.noStanza.includes(status.code))
+    if (noStanzaCodes.includes(status.code))
       return advice(
         `has no stanza ${oneLine(stanza.name)}, so it gets no WAL and no backup`,
         `check that it is mounted. If it is new, run this on the master, as the server's user:\npgbackrest --stanza=${shellWord(stanza.name)} stanza-create`,
       );
-    if (!codes.readable.includes(status.code))
+    if (!readableCodes.includes(status.code))
       return advice(
         `cannot be read: ${oneLine(causeOf(status.message))}`,
         `check the storage, and the options repo${repo}-... of pgBackRest on this host`,
@@ -76,3 +73,16 @@ function secondCall(repo: number, backupCommand: string): string {
 /** For a command that prints it as a note. */
 export const adviceText = ({ text, fix }: RepositoryAdvice): string =>
   `${text}; ${fix.replace('\n', '\n    ')}`;
+
+/** What pgkeeper cannot do for an archive whose command it does not recognise. */
+export const lostProtections = [
+  'listing the times that can be restored',
+  'noticing lost backup files',
+  'finding and filling gaps in the archive',
+  "telling the cluster's timelines from those of other servers",
+  'proving that a standby can write to the archive',
+  'finding the backup for restore open and for restore tests, unless clone_command restores one',
+].join('; ');
+
+export const directCallFix =
+  "call pgBackRest directly in archive_command, without sh -c or a script. With another backup tool, use that tool's checks";

@@ -56,8 +56,12 @@ interface Status {
 }
 
 /** The status of a repository that was read, and has backups or none. */
-const readableCodes = [0, 2];
+export const readableCodes = [0, 2];
+/** The stanza has no folder, or no files. */
+export const noStanzaCodes = [1, 3];
 const timeoutMs = 300_000;
+
+export class NoStanza extends Error {}
 
 export class Repository {
   readonly #call: string;
@@ -152,8 +156,10 @@ export function parseCatalogue(output: string, systemIdentifier: string | null):
   const [stanza] = parseJson<readonly Stanza[]>(output);
   if (stanza === undefined) throw new Error('the backup repository has no stanza. Is it mounted?');
   const statuses = (stanza.repo ?? [stanza]).map(({ status }) => status);
-  if (!statuses.some(({ code }) => readableCodes.includes(code)))
-    throw new Error(whyUnreadable(stanza.name, oneLine(causeOf(statuses[0]?.message ?? ''))));
+  if (!statuses.some(({ code }) => readableCodes.includes(code))) {
+    const why = whyUnreadable(stanza.name, oneLine(causeOf(statuses[0]?.message ?? '')));
+    throw statuses.every(({ code }) => noStanzaCodes.includes(code)) ? new NoStanza(why) : new Error(why);
+  }
   return stanza.backup.flatMap(({ database, archive: { start, stop }, lsn, ...backup }) => {
     const isSame = (one: InDatabase['database']): boolean =>
       one.id === database.id && one['repo-key'] === database['repo-key'];

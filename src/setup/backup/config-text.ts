@@ -1,4 +1,5 @@
 /** The text of pgBackRest's file: what it says, who has written it, and what `backup setup` writes. Pure. */
+import { isPlaceOption, type Line, linesIn } from './own-options.js';
 
 export const stanza = 'main';
 
@@ -22,43 +23,44 @@ export interface Content extends Place {
   readonly storage: Options;
   /** Whole lines. Without any, nothing expires. */
   readonly retention: readonly string[];
+  /** The other options, and the user's comments. */
+  readonly own: readonly Line[];
   /** The file is older than its node, so the other nodes could not be asked for their retention. */
   readonly isProvisional: boolean;
 }
 
-/** `unused`: missing, or as the package has installed it. `ours`: also the file that earlier guides showed. */
+/** `unused`: missing, or as the package has installed it. `ours`: also with further options, and the file that earlier guides showed. */
 export type Origin = 'unused' | 'ours' | 'edited';
 
 export const defaultRetention = ['repo1-retention-full-type=time', 'repo1-retention-full=14'] as const;
 
 const head = '# Written by pgkeeper backup setup. It keeps the retention, and a file with other edits.';
+const ourSections = ['[global]', `[${stanza}]`];
 const provisionalMark = '# This host was no node yet, so the next run may replace the retention.';
 
 /** The lines of Debian's file, and those of the RPMs'. */
 const packageLine =
   /^(|\[global\]|repo1?-path=\/var\/lib\/pgbackrest|#repo1-retention-full=2|#repo1-cipher-pass=\.\.\.|#repo1-cipher-type=aes-256-cbc|#\[main\]|#(pg1|db)-path=\/var\/lib\/(postgresql|pgsql)\/\S+)$/;
 
-export function formatConfig(content: Omit<Content, 'storage'> & Partial<Content>): string {
-  const {
-    repository,
-    storage = new Map<string, string>(),
-    retention,
-    dataDirectory,
-    port,
-    socketFolder,
-  } = content;
+export function formatConfig(content: Content): string {
+  const { repository, storage, retention, own, dataDirectory, port, socketFolder } = content;
+  const ownIn = (section: string): readonly string[] =>
+    own.flatMap((line) => (line.section === section ? line.text : []));
+  const others = new Set(own.map(({ section }) => section).filter((one) => !ourSections.includes(one)));
   return [
     head,
     ...(content.isProvisional ? [provisionalMark] : []),
     '[global]',
     ...(storage.size === 0 ? [`repo1-path=${repository}`] : linesOf(storage).toSorted()),
     ...retention,
-    'start-fast=y',
+    ...ownIn('[global]'),
     '',
     `[${stanza}]`,
     `pg1-path=${dataDirectory}`,
     ...(port === null ? [] : [`pg1-port=${port}`]),
     ...(socketFolder === null ? [] : [`pg1-socket-path=${socketFolder}`]),
+    ...ownIn(`[${stanza}]`),
+    ...[...others].flatMap((section) => ['', section, ...ownIn(section)]),
     '',
   ].join('\n');
 }
@@ -67,26 +69,20 @@ export const linesOf = (options: Options): readonly string[] => [...options].map
 
 /** The options of the stanza, which override those of [global]. */
 export function optionsOf(text: string): Options {
-  const sections = new Map<string, [string, string][]>([
-    ['[global]', []],
-    [`[${stanza}]`, []],
-  ]);
-  let section = '';
-  for (const line of text.split('\n').map((one) => one.trim())) {
-    if (line.startsWith('[')) section = line;
-    const [, name, value = ''] = /^(\w[\w-]*)\s*=\s*(.*)$/.exec(line) ?? [];
-    if (name !== undefined) sections.get(section)?.push([name, value]);
-  }
-  return new Map([...sections.values()].flat());
+  const lines = linesIn(text);
+  return new Map(
+    ourSections.flatMap((section) =>
+      lines.flatMap(({ name, ...line }) =>
+        name === null || line.section !== section ? [] : [[name, line.text.replace(/^.*?=\s*/, '')] as const],
+      ),
+    ),
+  );
 }
 
 /** A retention may come from the repository or from another host, so nothing else passes. */
 export function retentionIn(lines: readonly string[]): readonly string[] {
   return lines.filter((line) => /^repo1-retention-[a-z-]+=\w+$/.test(line));
 }
-
-/** A file in the repository, for a host that has no node to ask. */
-export const retentionName = 'pgkeeper-retention.conf';
 
 export const retentionRecord = (retention: readonly string[]): string =>
   ['# Written by pgkeeper backup setup, for a host that has no node to ask.', ...retention, ''].join('\n');
@@ -115,7 +111,8 @@ export function repositoryOf(options: Options): string {
 export function parseConfig(text: string): Content {
   const options = optionsOf(text);
   const repository = repositoryOf(options);
-  const isOfStorage = ([name]: readonly [string, string]): boolean => /^repo1-(?!retention-)/.test(name);
+  const isOfStorage = ([name]: readonly [string, string]): boolean =>
+    isPlaceOption(name) && /^repo1-(?!retention-)/.test(name);
   return {
     repository,
     storage: new Map(repository.startsWith('s3:') ? [...options].filter(isOfStorage) : []),
@@ -123,6 +120,9 @@ export function parseConfig(text: string): Content {
     port: options.get('pg1-port') ?? null,
     socketFolder: options.get('pg1-socket-path') ?? null,
     retention: retentionIn(linesOf(options)),
+    own: linesIn(text).filter(
+      (line) => !isPlaceOption(line.name) && ![head, provisionalMark].includes(line.text),
+    ),
     isProvisional: text.split('\n').includes(provisionalMark),
   };
 }
@@ -132,8 +132,18 @@ export function originOf(text: string | null): Origin {
   if (text === null || text.split('\n').every((line) => packageLine.test(line))) return 'unused';
   const content = parseConfig(text);
   const written = formatConfig(content);
-  const isOfGuide = content.storage.size === 0 && `${head}\n${text}` === written;
-  return text === written || isOfGuide ? 'ours' : 'edited';
+  if (!text.startsWith(head)) {
+    const isOfGuide =
+      content.storage.size === 0 && content.own.length === 1 && `${head}\n${text}` === written;
+    return isOfGuide && content.own[0]?.text === 'start-fast=y' ? 'ours' : 'edited';
+  }
+  const options = optionsOf(written);
+  const places = linesIn(text).filter(({ name }) => isPlaceOption(name));
+  const isKept = ({ section, name }: Line): boolean =>
+    ourSections.includes(section) &&
+    options.has(name ?? '') &&
+    places.filter((one) => one.name === name).length === 1;
+  return places.every(isKept) ? 'ours' : 'edited';
 }
 
 /** With this file, the server in that directory archives into that repository. */

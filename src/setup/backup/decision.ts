@@ -1,4 +1,5 @@
-/** Decides whether this host may use the repository, and what its file gets. Pure. */
+/** Decides whether this host may use the repository, and what its file gets. */
+import { availableParallelism } from 'node:os';
 import { refused } from '../../terminal/exit-codes.js';
 import { type HostConfig, wholeText } from './config-file.js';
 import {
@@ -17,6 +18,15 @@ import {
   stanza,
 } from './config-text.js';
 import type { NodeFacts } from './nodes.js';
+import {
+  isPlaceOption,
+  isPortable,
+  type Line,
+  linesIn,
+  recommendedLines,
+  refuseUnsupported,
+  withFurther,
+} from './own-options.js';
 import type { RepositoryState } from './pgbackrest.js';
 import { endpointOption, normalEndpoint, parseS3Url } from './s3-options.js';
 import { archives } from './settings.js';
@@ -29,6 +39,8 @@ export interface Situation {
   readonly storage?: Options;
   readonly config: HostConfig;
   readonly state: RepositoryState;
+  /** Of pgBackRest 2 on this host. */
+  readonly release: number;
   /** The retention that the repository has recorded. */
   readonly recorded: readonly string[] | null;
   /** The nodes that answer, the master first. Null if this host is no node. */
@@ -146,9 +158,43 @@ export function planFile(situation: Situation): FilePlan {
   if (isUsersConfig(config))
     return { text: null, retention, notes: [`${config.path} has your own settings, and is kept`, ...notes] };
   const isProvisional = nodes === null && finalContent(config.text) === null;
-  const storage = new Map([...options].filter(([name]) => !name.startsWith('repo1-retention-')));
-  const text = formatConfig({ ...place, storage, retention, isProvisional });
-  return { text: text === config.text ? null : text, retention, notes };
+  const storage = new Map(
+    [...options].filter(([name]) => isPlaceOption(name) && !name.startsWith('repo1-retention-')),
+  );
+  const given = linesIn(linesOf(new Map([...options].filter(([name]) => !isPlaceOption(name)))).join('\n'));
+  const kept = ownLinesOf(situation).filter(({ name }) => !given.some((one) => one.name === name));
+  const text = formatConfig({ ...place, storage, retention, own: [...kept, ...given], isProvisional });
+  refuseUnsupported(optionsOf(text), situation.release);
+  // The user's lines stay where they are, as long as nothing else changes.
+  const isSame = config.text?.startsWith('#') === true && formatConfig(parseConfig(config.text)) === text;
+  return { text: isSame ? null : text, retention, notes: [...notes, ...leftOutNotes(situation, text)] };
+}
+
+/** A repository in use keeps its options, which are those of this host, or else of another node. */
+function ownLinesOf({ place, config, nodes, release }: Situation): readonly Line[] {
+  const file = originOf(config.text) === 'unused' ? null : parseConfig(config.text ?? '');
+  if (file?.isProvisional === false && file.repository === place.repository) return file.own;
+  const recommended = recommendedLines(release, availableParallelism());
+  const isChosen = ({ text }: Line): boolean =>
+    file?.isProvisional === false || !recommended.some((one) => one.text === text);
+  const [theirs] = (nodes ?? [])
+    .filter((node) => isSetUp(node, place.repository))
+    .flatMap((node) => finalContent(wholeText(node.config)) ?? []);
+  return withFurther(file?.own.filter(isChosen) ?? [], theirs?.own.filter(isPortable) ?? recommended);
+}
+
+function leftOutNotes({ place, config, nodes }: Situation, text: string): readonly string[] {
+  const other = nodes?.find((node) => isSetUp(node, place.repository));
+  if (other === undefined || finalContent(config.text) !== null) return [];
+  const here = new Set(linesIn(text).map(({ name }) => name));
+  // The names come from another host, but have only letters, digits and dashes.
+  const left = parseConfig(wholeText(other.config)).own.flatMap(({ name }) =>
+    name === null || here.has(name) ? [] : name,
+  );
+  if (left.length === 0) return [];
+  return [
+    `these options of ${other.name} are not taken over; add their lines to ${config.path}: ${[...new Set(left)].join(', ')}`,
+  ];
 }
 
 function finalContent(text: string | null): Content | null {

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
+import { retentionName } from '../../process/archive/records.js';
 import { withRightsOf, withRightsOfAsync } from '../../process/change-user.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
 import { resolveRoute } from '../../process/files/route.js';
@@ -10,7 +11,7 @@ import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { shellWord } from '../../text/shell-word.js';
 import { giveTo, isRoot, mayWrite, type ServerOwner } from '../host/owner.js';
-import { retentionIn, retentionName, retentionRecord } from './config-text.js';
+import { retentionIn, retentionRecord } from './config-text.js';
 import { isOnRootFileSystem, missingMount } from './mounts.js';
 
 export function parseRepository(given = ''): string {

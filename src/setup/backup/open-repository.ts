@@ -30,6 +30,8 @@ export interface OpenedRepository {
   readonly state: RepositoryState;
   /** The retention that the repository has recorded. */
   readonly recorded: readonly string[] | null;
+  /** Of pgBackRest 2 on this host. */
+  readonly release: number;
 }
 
 export async function openRepository(request: RepositoryRequest): Promise<OpenedRepository> {
@@ -50,7 +52,7 @@ export async function openRepository(request: RepositoryRequest): Promise<Opened
   const reader = isUsersConfig(config) ? tool : new PgBackRest(host, planned);
   const state = folder?.needsOwner === true ? emptyRepository : await reader.readState();
   const store = folder ?? (await RemoteRepository.open(repository, reader, state));
-  return { tool, reader, store, state, recorded: await store.readRetention() };
+  return { tool, reader, store, state, recorded: await store.readRetention(), release: await tool.release() };
 }
 
 export function refuseUnwritableFile(config: HostConfig, file: FilePlan, owner: ServerOwner): void {

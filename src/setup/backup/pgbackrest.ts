@@ -1,7 +1,7 @@
 /** Runs pgBackRest as the server's user, with the server's environment. Root would leave locks and logs that only root can open. */
 import { randomUUID } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
-import { parseJson } from '../../process/archive/repository.js';
+import { noStanzaCodes, parseJson, readableCodes } from '../../process/archive/repository.js';
 import { causeOf, summaryOf } from '../../process/backup-output.js';
 import { actingAs } from '../../process/change-user.js';
 import { nearestExisting } from '../../process/disk/free-space.js';
@@ -13,6 +13,7 @@ import { shellWord } from '../../text/shell-word.js';
 import { mayWrite, succeedsAs } from '../host/owner.js';
 import { linesOf, type Options, optionsOf, stanza } from './config-text.js';
 import type { LocalHost } from './local-host.js';
+import { firstReleaseWith, refuseUnsupported } from './own-options.js';
 import { hintsFor } from './tool-errors.js';
 
 export interface RepositoryState {
@@ -62,8 +63,6 @@ export const firstRelease: Readonly<Record<number, number>> = {
   19: 59,
 };
 
-/** Ok, no folder, no backup, no files. */
-const readableCodes = [0, 1, 2, 3];
 const timeoutMs = 120_000;
 
 /** `info` exits with 0 also if it cannot read the repository, so its output decides. */
@@ -71,7 +70,7 @@ export function parseInfo(output: string): RepositoryState {
   const [ours] = parseJson<readonly Stanza[]>(output);
   if (ours === undefined) return emptyRepository;
   const { status, repo = [{ key: 1, status }], db, archive, backup } = ours;
-  const faulty = repo.find((one) => !readableCodes.includes(one.status.code));
+  const faulty = repo.find((one) => ![...readableCodes, ...noStanzaCodes].includes(one.status.code));
   if (faulty !== undefined) {
     const cause = oneLine(causeOf(faulty.status.message));
     const which = faulty.key === 1 ? 'the repository' : `repo${faulty.key}`;
@@ -116,15 +115,20 @@ export class PgBackRest {
       ]);
   }
 
-  /** pgBackRest itself would fail only at the stanza or at the first segment, after the host has been changed. */
-  async refuseOlderThan(major: number): Promise<void> {
+  /** The N of release 2.N. */
+  async release(): Promise<number> {
     const { owner, serverConfig } = this.#host;
     const options = { timeoutMs, environment: environmentBeside(serverConfig) };
     const { output } = await actingAs(owner, () => runProgram('pgbackrest', ['version'], options));
-    const [version, release] = /\b2\.(\d+)\S*/.exec(output) ?? [];
+    return Number(/\b2\.(\d+)/.exec(output)?.[1] ?? Infinity);
+  }
+
+  /** pgBackRest itself would fail only at the stanza or at the first segment, after the host has been changed. */
+  async refuseOlderThan(major: number): Promise<void> {
+    const release = await this.release();
     const needed = firstRelease[major] ?? 0;
-    if (Number(release) < needed)
-      throw refused(`pgBackRest ${version} does not support PostgreSQL ${major}; nothing was changed`, [
+    if (release < needed)
+      throw refused(`pgBackRest 2.${release} does not support PostgreSQL ${major}; nothing was changed`, [
         `Install pgBackRest 2.${needed} or newer on every host, for example from the PostgreSQL project's package repository.`,
       ]);
   }
@@ -139,6 +143,12 @@ export class PgBackRest {
     if (unknown !== undefined && this.#options !== null)
       throw wrongUsage(`--secrets-file: this pgBackRest does not know the option ${unknown}`);
     const state = parseInfo(output);
+    // An old release does not see block increments in the catalogue, and would fail in the middle of a restore.
+    const release = state.isUsed ? await this.release() : Infinity;
+    if (release < firstReleaseWith['repo1-block']) {
+      const hasBlocks = /"backup-info-repo-size-map":/.test(await this.read(`backup/${stanza}/backup.info`));
+      refuseUnsupported(new Map([['repo1-block', hasBlocks ? 'y' : 'n']]), release);
+    }
     return { ...state, isUsed: state.isUsed || (await this.#hasOtherWal()) };
   }
 

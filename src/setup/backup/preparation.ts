@@ -75,9 +75,9 @@ export async function prepareSetup(options: SetupOptions, given: GivenRepository
   const place = placeOf({ directory, dataDirectory: own?.dataDirectory ?? dataDirectory }, repository);
   const systemIdentifier = nodes === null ? null : readIdentity(dataDirectory).systemIdentifier;
   const opened = await openRepository({ host, config, place, given, storage });
-  const { store, state, recorded, tool } = opened;
+  const { store, state, tool } = opened;
   if (directory !== null) await tool.refuseOlderThan(readDataMajor(dataDirectory));
-  const situation = { place, storage, config, state, nodes, recorded };
+  const situation = { ...opened, place, storage, config, nodes };
   const mayReuse = options.reuseRepository === true;
   if (nodes !== null) refuseWrongRepository(situation, nodes, systemIdentifier, mayReuse);
   else if (

@@ -2,8 +2,10 @@
  * A repository that only pgBackRest reaches, such as a bucket. The other nodes' servers cannot read a probe there, so
  * each host leaves a mark, and looks for those of the others. pgBackRest writes other files only into the archive.
  */
+
+import { retentionName } from '../../process/archive/records.js';
 import { trialName } from '../../process/archive/trial.js';
-import { retentionIn, retentionName, retentionRecord, stanza } from './config-text.js';
+import { retentionIn, retentionRecord, stanza } from './config-text.js';
 import type { PgBackRest, RepositoryState } from './pgbackrest.js';
 
 export class RemoteRepository {

@@ -23,6 +23,8 @@ export const s3Flags = [
   { key: 's3CaFile', flag: '--s3-ca-file', option: 'repo1-storage-ca-file' },
 ] as const;
 
+export const passphraseVariable = 'PGBACKREST_REPO1_CIPHER_PASS';
+
 const cipher = 'aes-256-cbc';
 
 export function parseS3Url(url: string): Options {
@@ -51,15 +53,22 @@ export function normalEndpoint(given: string): string | null {
 const isQuoted = (value: string): boolean => /^(["'“„‘]).*["'”“’]$/.test(value);
 const hasComment = (value: string): boolean => /\s[#;]/.test(value);
 
-/** Only for a new repository: an existing one may have been encrypted with such a passphrase. */
-export function refuseMisreadPassphrase(options: Options): void {
-  const passphrase = options.get(passphraseOption) ?? '';
+/** Why that is probably not the passphrase that the user keeps, or null. */
+export function passphraseFault(passphrase = ''): string | null {
   const cause =
-    (hasComment(passphrase) && 'has a comment, which pgBackRest would take as part of the passphrase') ||
-    (isQuoted(passphrase) && 'has quotes, which pgBackRest would take as part of the passphrase') ||
+    (hasComment(passphrase) && 'has a comment, which pgBackRest takes as part of the passphrase') ||
+    (isQuoted(passphrase) && 'has quotes, which pgBackRest takes as part of the passphrase') ||
+    (/^\s|\s$/.test(passphrase) &&
+      'begins or ends with a space or a line break, which pgBackRest takes as part of the passphrase') ||
     (/^(<?passphrase>?|\.\.\.)$/i.test(passphrase) && "is the manual's placeholder") ||
     (/^\$(\{\w+\}|\(.*\))$/.test(passphrase) && 'is written for a shell, and no shell reads it');
-  if (cause !== false)
+  return cause || null;
+}
+
+/** Only for a new repository: an existing one may have been encrypted with such a passphrase. */
+export function refuseMisreadPassphrase(options: Options): void {
+  const cause = passphraseFault(options.get(passphraseOption));
+  if (cause !== null)
     throw wrongUsage(`${passphraseOption} ${cause}; nothing was changed`, [
       'Write only the passphrase behind the equals sign. To make one: openssl rand -base64 48',
     ]);

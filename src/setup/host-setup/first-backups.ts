@@ -46,10 +46,10 @@ export async function planFirstBackups(node: FirstNode, given: GivenRepository):
   const place = plannedPlace(host, node.settings, repository);
   const systemIdentifier = directory === null ? null : readIdentity(dataDirectory).systemIdentifier;
   const opened = await openRepository({ host, config, place, given, storage });
-  const { state, recorded, store } = opened;
+  const { state, store } = opened;
   const isOwn = isArchiving && leadsTo(wholeText(config), repository, place.dataDirectory);
   refuseUsed(repository, state, systemIdentifier, isOwn);
-  const file = planFile({ place, storage, config, state, recorded, nodes: [] });
+  const file = planFile({ ...opened, place, storage, config, nodes: [] });
   refuseUnwritableFile(config, file, owner);
   if (state.systemIdentifier === null) refuseMisreadPassphrase(optionsOf(file.text ?? wholeText(config)));
   if (directory !== null && isRunning(dataDirectory) && !isUsersConfig(config))

@@ -62,9 +62,9 @@ export async function planFurtherBackups(node: FurtherNode, flags: SecretFlags):
   refuseOtherPassphrase(peer.name, wholeText(peer.config), storage);
   const place = plannedPlace(host, node.settings, repository);
   const opened = await openRepository({ host, config, place, given, storage });
-  const { state, recorded, store, reader } = opened;
+  const { store, reader } = opened;
   refuseOtherStorage(peer, opened, repository, systemIdentifier);
-  const file = planFile({ place, storage, config, state, recorded, nodes: [peer] });
+  const file = planFile({ ...opened, place, storage, config, nodes: [peer] });
   refuseUnwritableFile(config, file, host.owner);
   const plan: HostPlan = { ...opened, host, repository, config, file, sharing: [] };
   return {
@@ -132,7 +132,7 @@ function repositoryOf(
   }
   if (originOf(text) === 'edited')
     throw refused(
-      `pgBackRest's settings on ${peer.name} are your own, and root takes no such options from another host`,
+      `pgBackRest's settings on ${peer.name} name a repository or a server in your own way, and root takes no such options from another host`,
       [
         `Copy ${peer.config.path} from ${peer.name} to this host, with its files in conf.d, and correct pg1-path in it. Then run this again.`,
       ],

@@ -1,8 +1,9 @@
 /**
- * Reads the list of nodes out of the newest backup in pgBackRest's repository, without a restore. That list also has
- * the nodes that joined after an earlier target.
+ * Reads the last list of nodes out of pgBackRest's repository, without a restore. That list also has the nodes that
+ * joined after an earlier target. Masters keep it in the archive. Before release 0.10.0, only the backups had it.
  */
 import { findPgBackRest, optionOf, repositoryCall } from '../../process/archive/pgbackrest-call.js';
+import { nodesName } from '../../process/archive/records.js';
 import { Repository } from '../../process/archive/repository.js';
 import type { KnownNode } from '../../process/known-nodes.js';
 import { shellWord } from '../../text/shell-word.js';
@@ -22,7 +23,7 @@ const decompressors: Readonly<Record<string, string>> = {
   '.zst': 'zstd -dc',
 };
 
-/** Null for another tool. There are no nodes if pgBackRest has put the file into a bundle. `folder` must exist. */
+/** Null for another tool. `folder` must exist. */
 export async function readBackupNodes(command: BackupCommand, folder: string): Promise<BackupNodes | null> {
   const call = findPgBackRest(withValues(command, folder).replaceAll('%', '%%'), 'restore');
   if (call === null) return null;
@@ -35,11 +36,13 @@ export async function readBackupNodes(command: BackupCommand, folder: string): P
   const { systemIdentifier } = newest;
   // A later backup of a set has only the files that have changed.
   const set = backups.filter(({ label }) => label.split('_')[0] === newest.label.split('_')[0]);
-  for (const { repo, archive, label } of set.toReversed()) {
-    const path = `backup/${archive.split('/')[1]}/${label}/pg_data`;
+  const folders = set
+    .toReversed()
+    .map(({ repo, archive, label }) => [repo, `backup/${archive.split('/')[1]}/${label}/pg_data`] as const);
+  for (const [repo, path] of [[newest.repo, newest.archive] as const, ...folders]) {
     const names = await repository.list(repo, path);
     for (const [ending, program] of Object.entries(decompressors)) {
-      const name = `pgkeeper.nodes${ending}`;
+      const name = `${nodesName}${ending}`;
       if (!names.has(name)) continue;
       const text = await repository.run(
         `--repo=${repo}`,

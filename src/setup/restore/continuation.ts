@@ -57,7 +57,7 @@ export class Continuation {
       const { request, ownPorts } = this.#ready;
       await refuseOldNodes(await this.#newestBackup(), { owner: request.login.owner, ports: ownPorts });
     };
-    return this.#continues ? [{ text: 'check that no node of the newest backup answers', run }] : [];
+    return this.#continues ? [{ text: 'check that no node that the repository lists answers', run }] : [];
   }
 
   /** They must run before the server starts, because it archives from then on. */
@@ -144,7 +144,7 @@ export class Continuation {
     makeDataDirectory(request.login.owner, server.dataDirectory);
     const command = { ...request, targetTime: null, configFile: request.target.configFile };
     const found = await readBackupNodes(command, server.dataDirectory).catch((error: unknown) => {
-      printStderr(`warning: cannot read the nodes of the newest backup: ${maskedMessageOf(error)}`);
+      printStderr(`warning: cannot read the repository's list of nodes: ${maskedMessageOf(error)}`);
       return null;
     });
     return found === null ? [] : [found];

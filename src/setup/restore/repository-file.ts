@@ -43,8 +43,15 @@ export async function planRepositoryFile(
     ]);
   // With a RepositoryFolder, or with nodes in `sharing`, the steps would write probes into the repository.
   const store = await RemoteRepository.open(repository, reader, state);
-  const recorded = await store.readRetention();
-  const file = planFile({ place, storage, config, state, nodes: null, recorded });
+  const opened = {
+    tool,
+    reader,
+    store,
+    state,
+    recorded: await store.readRetention(),
+    release: await tool.release(),
+  };
+  const file = planFile({ ...opened, place, storage, config, nodes: null });
   refuseUnwritableFile(config, file, owner);
-  return hostSteps({ host, tool, reader, repository, store, recorded, config, file, state, sharing: [] });
+  return hostSteps({ ...opened, host, repository, config, file, sharing: [] });
 }

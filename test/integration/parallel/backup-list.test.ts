@@ -109,7 +109,7 @@ describe('backup list', { concurrency: false, skip: whyNoPgBackRest() }, () => {
     await without(inBackup(label.second, 'backup.manifest'), async () =>
       assert.deepEqual(await problems(), [null, 'lacks backup.manifest', needs, null]),
     );
-    await without(inBackup(label.third, 'pg_data/base/1/1259.lz4'), async () =>
+    await without(inBackup(label.third, 'bundle/1'), async () =>
       assert.match((await problems()).join(), /^,,,lacks .* of its files$/),
     );
     const start = /backup-archive-start="(\w+)"/.exec(
@@ -130,7 +130,7 @@ describe('backup list', { concurrency: false, skip: whyNoPgBackRest() }, () => {
   cluster.step(
     'after 14 days, old backups and their WAL expire, and the last 14 days still open',
     async () => {
-      const segments = (): readonly string[] => cluster.filesLike(/[0-9A-F]{24}-\w+\.lz4$/).toSorted();
+      const segments = (): readonly string[] => cluster.filesLike(/[0-9A-F]{24}-\w+\.zst$/).toSorted();
       const manifest = readFileSync(
         join(backups.repository, 'backup/main', label.second, 'backup.manifest'),
         'utf8',
@@ -170,9 +170,7 @@ describe('backup list', { concurrency: false, skip: whyNoPgBackRest() }, () => {
 
   cluster.step('an incremental backup becomes full if its base has lost a file', async () => {
     assert.match(await cluster.backUp(), /I$/);
-    rmSync(
-      join(backups.repository, 'backup/main', await cluster.backUp('--full'), 'pg_data/base/1/1259.lz4'),
-    );
+    rmSync(join(backups.repository, 'backup/main', await cluster.backUp('--full'), 'bundle/1'));
     assert.match(await cluster.backUp(), /F$/);
     assert.equal((await problems()).at(-1), null);
   });

@@ -1,6 +1,6 @@
 /** `init --repository s3://` and `join` with the secrets, on a real S3 server. */
 import assert from 'node:assert/strict';
-import { existsSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
 import { until } from '../../../src/testbed/until.js';
@@ -68,7 +68,10 @@ describe('one command for each host, on S3', {
     await fails(init(), 2, /no terminal to ask on/);
     await fails(init(...secrets({ 'cipher-pass': 'PASSPHRASE' })), 2, /the manual's placeholder/);
     assert.equal(textOf(n1), packageFile);
-    assert.match((await succeeds(init(...secrets({ bundle: 'y' })))).err, /Each join asks for the keys/);
+    assert.match(
+      (await succeeds(init(...secrets({ 'bundle-size': '8MiB', 'storage-upload-chunk-size': '8MiB' })))).err,
+      /Each join asks for the keys/,
+    );
     await succeeds(init());
     startWorker(n1);
     await until(
@@ -84,14 +87,18 @@ describe('one command for each host, on S3', {
     assert.deepEqual([textOf(n2), existsSync(n2.data)], [packageFile, false]);
   });
 
-  cluster.step('join takes the place from the master, and no other option', async () => {
+  cluster.step("join takes the place and the master's options for speed, and names the others", async () => {
+    appendFileSync(fileOf(n1), 'process-max=3\nexclude=junk/\n\n[global:archive-push]\ncompress-level=1\n');
     const { out, err } = await succeeds(joins(...secrets()));
-    assert.match(err, /not taken over; .*: repo1-bundle\n.*with clone_command/s);
+    assert.match(
+      err,
+      /not taken over; .*: repo1-storage-upload-chunk-size\n.*: exclude\n.*with clone_command/s,
+    );
     for (const secret of [s3.key, s3.secret, passphrase]) assert.ok(!(out + err).includes(secret));
     const lines = (text: string): string[] =>
-      text.split('\n').filter((line) => /^repo1-(?!bundle)/.test(line));
+      text.split('\n').filter((line) => /^(repo1-(?!storage-up)|compress|process|\[)/.test(line));
     assert.deepEqual(lines(textOf(n2)), lines(textOf(n1)));
-    assert.doesNotMatch(textOf(n2), /bundle/);
+    assert.doesNotMatch(textOf(n2), /chunk|exclude/);
     assert.equal(statSync(fileOf(n2)).mode & 0o777, 0o600);
     startWorker(n2);
     await succeeds(cluster.join(n2, '-D', etc(n2)));

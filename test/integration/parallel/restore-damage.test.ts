@@ -141,9 +141,7 @@ describe('a damaged repository', { concurrency: false, skip: whyNoPgBackRest() }
       what: 'a file of the full backup has changed',
       failure: /cannot be used/,
       apply: () =>
-        rewrite(cluster.filesLike(new RegExp(`${full}/pg_data/base/1/1259\\.lz4$`))[0], (bytes) =>
-          bytes.fill(7, 100, 200),
-        ),
+        rewrite(cluster.filesLike(new RegExp(`${full}/bundle/1$`))[0], (bytes) => bytes.fill(7, 100, 200)),
     },
     {
       what: 'the newest backup has lost its folder',

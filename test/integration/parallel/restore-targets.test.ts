@@ -156,7 +156,7 @@ describe('the targets of restore open', { concurrency: false, skip: whyNoPgBackR
   cluster.step('a damaged backup is named, with the line for an older one', async () => {
     const [before, label] = [cluster.labels(), await cluster.backUp('--full')];
     assert.deepEqual(cluster.labels(), [...before, label]);
-    const [file = ''] = cluster.filesLike(new RegExp(`${label}/pg_data/base/1/1259\\.lz4`));
+    const [file = ''] = cluster.filesLike(new RegExp(`${label}/bundle/1$`));
     const whole = readFileSync(file);
     truncateSync(file, 100);
     const { code, err } = await restore(n1, 'open');

@@ -144,7 +144,7 @@ describe('restore tests', { concurrency: false, skip: whyNoPgBackRest() }, () =>
     await until('the event', () => /restore-test-failed/.test(readFileOrEmpty(events)), 30_000);
 
     const label = cluster.labels().at(-1);
-    const [file = ''] = cluster.filesLike(new RegExp(`${label}/pg_data/base/1/1259\\.lz4`));
+    const [file = ''] = cluster.filesLike(new RegExp(`${label}/bundle/1$`));
     const whole = readFileSync(file);
     truncateSync(file, 100);
     await fails(n2, new RegExp(`the backup ${label} cannot be used`));

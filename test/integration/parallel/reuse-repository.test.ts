@@ -1,8 +1,9 @@
 /** `init --from-backup --repository` on a new host: as a staging copy, and in the old cluster's place. */
 import assert from 'node:assert/strict';
-import { chmodSync, existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
+import { nodesName } from '../../../src/process/archive/records.js';
 import { archiveCommand, backupSettings } from '../../../src/setup/backup/settings.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
@@ -86,13 +87,27 @@ describe('a restore on a new host', { concurrency: false, skip: whyNoPgBackRest(
     await n1.query('create table t as select 1 as v');
   });
 
-  cluster.step('a running node of the backup is found before the restore', async () => {
-    await fails(takeOver(), 4, /an old node answers.*n1 at 127.0.0.1:\d+: its server runs/s);
-    assert.ok(!existsSync(join(heir.data, 'PG_VERSION')));
-    await n1.killWorker();
-    await n1.pgCtl('stop');
-    untouched = repositoryTimes();
-  });
+  cluster.step(
+    'a running node is found before the restore, also one that joined after the backup',
+    async () => {
+      const listed = (): string =>
+        readdirSync(join(repository, 'archive'), { recursive: true, encoding: 'utf8' })
+          .flatMap((path) =>
+            path.endsWith(nodesName) ? readFileSync(join(repository, 'archive', path), 'utf8') : [],
+          )
+          .join();
+      await until('the archive lists n2', () => listed().includes('"n2"'), 60_000);
+      await fails(takeOver(), 4, /an old node answers.*n1 at 127.0.0.1:\d+: its server runs/s);
+      assert.ok(!existsSync(join(heir.data, 'PG_VERSION')));
+      await n1.killWorker();
+      await n1.pgCtl('stop');
+      await fails(takeOver(), 4, /^(?!.*restoring the backup).*an old node answers.*n2 at/s);
+      // A master of 0.9.0 kept no such list in the archive.
+      const all = readdirSync(join(repository, 'archive'), { recursive: true, encoding: 'utf8' });
+      rmSync(join(repository, 'archive', all.find((path) => path.endsWith(nodesName)) ?? assert.fail()));
+      untouched = repositoryTimes();
+    },
+  );
 
   cluster.step('bad input changes nothing', async () => {
     const empty = freshFolder(folder, 'empty');

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
+import { retentionName } from '../../../src/process/archive/records.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
@@ -26,6 +27,9 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
   const cloneCommand = `${tool} --pg1-path=%d restore`;
   const untilRow = (sql: string) => until(sql, async () => (await n1.query(sql))[0], 120_000, 500);
 
+  const archiveOf = (id: number): string =>
+    readdirSync(join(backups.repository, 'archive/main')).find((name) => name.endsWith(`-${id}`)) ?? '';
+
   after(async () => {
     await replica.remove();
     await scene.remove();
@@ -43,6 +47,10 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
       `archive_command=${tool} --pg1-path="$PWD" archive-push %p`,
     );
     await backups.shell(`${tool} ${nodeAt(n1.data)} stanza-create`);
+    writeFileSync(
+      join(backups.repository, 'archive/main', archiveOf(1), retentionName),
+      'repo1-retention-full=9\n',
+    );
     await scene.complete();
     const settings = [
       `backup_command=while [ -e ${hold} ]; do sleep 0.1; done; ${tool} ${nodeAt('%d')} --type=%v backup`,
@@ -78,6 +86,12 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
     await untilRow("select from pgkeeper.restore_tests where state = 'passed'");
     assert.ok(
       readdirSync(join(backups.repository, `archive/main/${target.major}-2`)).includes('00000001.pgkeeper'),
+    );
+    await until(
+      'the retention is carried over',
+      () =>
+        /full=9/.test(readFileOrEmpty(join(backups.repository, 'archive/main', archiveOf(2), retentionName))),
+      60_000,
     );
     assert.equal(readFileOrEmpty(pages), '');
     assert.deepEqual(

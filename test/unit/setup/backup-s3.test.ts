@@ -34,6 +34,7 @@ const fileWith = (passphrase: string): string =>
       port: null,
       socketFolder: null,
       retention: [],
+      own: [],
       isProvisional: false,
     },
     storage: optionsFor('store:9000', `repo1-cipher-pass=${passphrase}`),
@@ -105,7 +106,7 @@ test('the endpoint decides how a bucket is addressed', () => {
 test("our file's secrets stay for another path, and never go to another endpoint", () => {
   const text = fileWith('p');
   const content = parseConfig(text);
-  assert.deepEqual([text, `${text}process-max=2\n`].map(originOf), ['ours', 'edited']);
+  assert.deepEqual([text, `${text}repo2-path=/b\n`].map(originOf), ['ours', 'edited']);
   assert.match(setupLine(content), /shop --s3-endpoint store:9000 --s3-region r --s3-uri-style path$/);
   const storage = new Map([...content.storage, ['repo1-storage-verify-tls', 'n']]);
   assert.match(
@@ -137,7 +138,7 @@ test("a node counts once it has left its mark, or has the user's file for the sa
   assert.equal(sharing(other, { ...unmarked, textBefore: fileWith('q') }), 0);
   assert.throws(() => sharing(same, unmarked), /do not share/);
   assert.equal(sharing(same, { ...unmarked, textBefore: fileWith('p') }), 0);
-  assert.equal(sharing(`${same}# mine\n`, unmarked), 1);
+  assert.equal(sharing(`${same}pg1-user=backup\n`, unmarked), 1);
   assert.equal(sharing(`${same}repo1-s3-endpoint=elsewhere\n`, unmarked), 0);
 });
 

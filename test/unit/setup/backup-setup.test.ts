@@ -17,6 +17,7 @@ import {
 import { parseRepository } from '../../../src/setup/backup/folder.js';
 import { isOnRootFileSystem, missingMount } from '../../../src/setup/backup/mounts.js';
 import type { NodeFacts } from '../../../src/setup/backup/nodes.js';
+import { recommendedLines } from '../../../src/setup/backup/own-options.js';
 import { emptyRepository, parseInfo } from '../../../src/setup/backup/pgbackrest.js';
 import {
   archiveCommand,
@@ -71,7 +72,7 @@ function nodeOf(name: string, text: string | null, more: Partial<NodeFacts> = {}
 
 function situationOf(text: string | null, more: Partial<Situation> = {}): Situation {
   const config = { path, text, isChosen: false, additions: [] };
-  return { place, config, state: emptyRepository, recorded: null, nodes: [], ...more };
+  return { place, config, state: emptyRepository, release: 55, recorded: null, nodes: [], ...more };
 }
 
 test("only a package's file, ours and that of the old guide are replaced", () => {
@@ -79,10 +80,56 @@ test("only a package's file, ours and that of the old guide are replaced", () =>
   assert.match(ours, /^# Written by pgkeeper/);
   assert.deepEqual([null, '', debianFile].map(originOf), ['unused', 'unused', 'unused']);
   assert.deepEqual([ours, guideFile].map(originOf), ['ours', 'ours']);
-  const edits = [`${ours}process-max=2\n`, `${guideFile}# mine\n`, debianFile.replace('=...', '=secret')];
+  const edits = [`${ours}repo2-path=/b\n`, `${guideFile}# mine\n`, debianFile.replace('=...', '=secret')];
   assert.deepEqual(edits.map(originOf), ['edited', 'edited', 'edited']);
   assert.equal(planFile(situationOf(ours)).text, null);
   assert.equal(planFile(situationOf(`${guideFile}process-max=2\n`)).text, null);
+});
+
+test('a new repository gets the options that its pgBackRest can use, and one in use keeps its own', () => {
+  const ownOf = (text: string | null, more: Partial<Situation> = {}) =>
+    parseConfig(planFile(situationOf(text, more)).text ?? text ?? '')
+      .own.map((line) => line.text)
+      .join(' ');
+  assert.match(
+    ownOf(null),
+    /^start-fast=y compress-type=zst repo1-bundle=y repo1-block=y process-max=[1-8]$/,
+  );
+  assert.match(ownOf(null, { release: 52 }), /zst repo1-bundle=y process/);
+  assert.match(ownOf(null, { release: 37 }), /zst process/);
+  assert.deepEqual(
+    [1, 4, 8, 16, 128].map((cores) => recommendedLines(55, cores).at(-1)?.text.slice(12)),
+    ['1', '1', '2', '4', '8'],
+  );
+  const nodes = [nodeOf('n1', guideFile)];
+  const early = planFile(situationOf(null, { nodes: null, state: used })).text;
+  for (const text of [guideFile, null, early])
+    assert.equal(ownOf(text, { nodes, state: used }), 'start-fast=y');
+  const withBlocks = [nodeOf('n1', planFile(situationOf(null)).text)];
+  assert.throws(
+    () => ownOf(null, { nodes: withBlocks, release: 45 }),
+    /repo1-block=y, which pgBackRest 2.45/,
+  );
+});
+
+test("a user's further options stay, and another host gets those that name no path", () => {
+  const further = '# mine\nprocess-max = 6\nlog-path=/logs\n\n[global:archive-push]\ncompress-level=1\n';
+  const text = `${planFile(situationOf(null)).text}${further}`;
+  assert.equal(planFile(situationOf(text)).text, null);
+  assert.ok(
+    planFile(situationOf(text, { place: { ...place, port: '6000' } })).text?.endsWith(`6000\n${further}`),
+  );
+  const joined = planFile(situationOf(null, { nodes: [nodeOf('n1', text)], state: used }));
+  assert.ok(joined.text?.endsWith('main\nprocess-max = 6\n\n[global:archive-push]\ncompress-level=1\n'));
+  assert.match(joined.notes.join(), /options of n1 are not taken over.*: log-path$/);
+  for (const line of [
+    'cmd=/x',
+    'pg2-host=h',
+    'repo1-cipher-pass=x',
+    '[other]\npg1-path=/d',
+    '[main:backup]\nrepo1-path=/r',
+  ])
+    assert.equal(originOf(`${text}[global]\n${line}\n`), 'edited', line);
 });
 
 test("a user's file must lead to the same folder and server", () => {
@@ -109,7 +156,7 @@ test('an existing retention never changes', () => {
   assert.deepEqual(early.retention, []);
   assert.match(early.notes.join(), /expires no backup/);
   assert.deepEqual(retentionOf(early.text, { nodes, state: used }), twoFull);
-  const own = formatConfig({ ...place, retention: defaultRetention, isProvisional: false });
+  const own = formatConfig({ ...parseConfig(guideFile), retention: defaultRetention });
   assert.match(planFile(situationOf(own, { nodes })).notes.join(), /n1 has another retention/);
 });
 
@@ -175,7 +222,7 @@ test("the user's settings are kept, and a restored cluster gets all of ours", ()
 test('a path stays text in the file, or is refused', () => {
   const repository = parseRepository("/mnt//it's #1 = 100%/");
   assert.equal(
-    parseConfig(formatConfig({ ...place, repository, retention: [], isProvisional: false })).repository,
+    parseConfig(formatConfig({ ...parseConfig(guideFile), repository })).repository,
     "/mnt/it's #1 = 100%",
   );
   for (const given of [undefined, 'backups', 's3://bucket', '/a\nrepo1-host=b', '/a '])

@@ -11,7 +11,7 @@ import { unavailableBy } from '../../../postgres/client/optional-objects.js';
 import { backupTimeText } from '../../../postgres/reports/backup-report.js';
 import { type RestoreTest, readLatestTests } from '../../../postgres/upkeep/restore-tests.js';
 import type { Branch, KnownTimeline } from '../../../process/archive/choose-timeline.js';
-import { adviceText } from '../../../process/archive/repository-advice.js';
+import { adviceText, directCallFix, lostProtections } from '../../../process/archive/repository-advice.js';
 import { readControlFile, readIdentity } from '../../../process/control-file.js';
 import { settingsOfServer } from '../../../process/start-configuration.js';
 import { workerLogin } from '../../../process/worker-login.js';
@@ -56,8 +56,9 @@ export async function runBackupList(options: BackupOptions): Promise<ExitCode> {
   return exitCodes.done;
 }
 
-const unknownTool =
-  "pgkeeper does not know which times can be restored, because this node's archive_command does not call pgBackRest. Ask your backup tool.";
+const unknownTool = `pgkeeper does not know which times can be restored, because this node's archive_command does not call pgBackRest. Ask your backup tool.
+These protections are off: ${lostProtections}.
+To have them, ${directCallFix}.`;
 
 /** The repository's credentials are on the nodes, so the server must be on this host. */
 async function localDirectory(conninfo: string): Promise<string> {

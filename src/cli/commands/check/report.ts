@@ -1,7 +1,6 @@
 /** What `pgkeeper check` prints: problems, warnings, advice, the details of --verbose, and a summary. Pure. */
 
 import type { Finding } from '../../../cluster/diagnosis/finding.js';
-import { graceAdvice } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import { survivedLoss } from '../../../cluster/diagnosis/subjects/zones.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { addressText, type ServerFacts } from '../../../cluster/polls/server-facts.js';
@@ -54,7 +53,7 @@ const labels = { problem: 'PROBLEM ', warning: 'WARNING ', advice: 'ADVICE  ', o
 type Section = keyof typeof labels;
 
 /** In JSON, advice has the level ok, because scripts know only three levels. */
-const sectionOf = ({ code, level }: Finding): Section => (code === graceAdvice.code ? 'advice' : level);
+const sectionOf = ({ isAdvice, level }: Finding): Section => (isAdvice ? 'advice' : level);
 
 export interface ReportStyle {
   /** Also list the passed checks and the settings. */

@@ -1,10 +1,19 @@
-/** Asks pgBackRest on this host whether each of its repositories can be read and has a backup. */
-import { about, type Finding } from '../../../cluster/diagnosis/finding.js';
+/** Asks pgBackRest on this host whether each of its repositories can be read and has a backup. With another tool, it says what is off. */
+import { about, adviceAbout, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { configuredArchive } from '../../../process/archive/archive-command.js';
 import { pgBackRestCallOf } from '../../../process/archive/pgbackrest-call.js';
 import { Repository } from '../../../process/archive/repository.js';
-import { repositoryAdvice } from '../../../process/archive/repository-advice.js';
+import {
+  directCallFix,
+  lostProtections,
+  repositoryAdvice,
+} from '../../../process/archive/repository-advice.js';
+import { readDataDirectory } from '../../../process/data-directory.js';
 import { postmasterEnvironment } from '../../../process/postmaster.js';
+import { readableHostConfig, wholeText } from '../../../setup/backup/config-file.js';
+import { optionsOf, passphraseOption } from '../../../setup/backup/config-text.js';
+import { passphraseFault, passphraseVariable } from '../../../setup/backup/s3-options.js';
+import { ownerFor } from '../../../setup/host/owner.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 
 /** pgBackRest retries an object store for minutes. */
@@ -21,16 +30,45 @@ export async function repositoryFindings(
   const warning = (text: string, fix: string): Finding => about('warning', node, 'backup', text, fix);
   const isKnown = known.some(({ topic, level }) => topic === 'backup' && level !== 'ok');
   try {
-    const { mode, command } = configuredArchive(dataDirectory);
-    const call = mode === 'off' ? null : pgBackRestCallOf(command);
-    if (call === null) return [];
+    const { mode, command, library } = configuredArchive(dataDirectory);
+    if (mode === 'off' || command + library === '') return [];
+    const call = library === '' ? pgBackRestCallOf(command) : null;
+    if (call === null) {
+      const text = `pgkeeper finds no call of pgBackRest in ${library === '' ? 'archive_command' : 'archive_library'}, so these protections are off: ${lostProtections}`;
+      return [
+        command.includes('pgbackrest')
+          ? warning(text, directCallFix)
+          : adviceAbout(node, 'backup', text, directCallFix),
+      ];
+    }
     const environment = await postmasterEnvironment(dataDirectory);
     const repository = new Repository(call, dataDirectory, { environment, signal });
     return repositoryAdvice(await repository.run('--output=json', 'info'), backupCommand)
       .filter(({ awaitsBackup }) => !(awaitsBackup && isKnown))
-      .map(({ text, fix }) => warning(text, fix));
+      .map(({ text, fix }) => warning(text, fix))
+      .concat(passphraseFindings(node, dataDirectory, environment));
   } catch (error) {
     const why = signal.aborted ? `no answer in ${timeoutMs / 1000} s` : maskedMessageOf(error);
     return [warning(`pgBackRest's repositories cannot be read: ${why}`, 'run pgkeeper backup list')];
   }
+}
+
+/** The passphrase of a repository cannot change, so this is no warning. */
+function passphraseFindings(
+  node: string,
+  dataDirectory: string,
+  environment: Readonly<Record<string, string>>,
+): readonly Finding[] {
+  const config = readableHostConfig(readDataDirectory(dataDirectory).configFile, ownerFor(dataDirectory));
+  const [source, passphrase] =
+    passphraseVariable in environment
+      ? [passphraseVariable, environment[passphraseVariable]]
+      : [
+          `${passphraseOption} in ${config?.path}`,
+          optionsOf(config === null ? '' : wholeText(config)).get(passphraseOption),
+        ];
+  const fault = passphraseFault(passphrase);
+  const fix =
+    'leave it as it is, and make sure that your copy away from these hosts has the whole value. For a new passphrase, change the repository (docs/backups.md)';
+  return fault === null ? [] : [adviceAbout(node, 'backup', `${source} ${fault}`, fix)];
 }

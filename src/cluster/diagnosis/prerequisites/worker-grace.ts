@@ -15,7 +15,10 @@ import { validPermit } from '../subjects/master-lease.js';
 
 const topic = 'worker_grace';
 /** Such a cluster works as it always has, so this is no warning. */
-export const graceAdvice = condition('grace-advice', 'ok', topic, 'none', ['check']);
+export const graceAdvice = {
+  ...condition('grace-advice', 'ok', topic, 'none', ['check']),
+  isAdvice: true,
+} as const;
 
 const cannot = 'worker_grace cannot keep a master up without its lease';
 
