@@ -17,7 +17,9 @@ const programs = await Programs.prepare(
   [
     ...(runs(/\b(path|pooled)\b/) ? [{ name: 'integration/parallel/pool-rules' }] : []),
     ...(runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : []),
-    ...(runs(/\b(restore|restoretest|archive)\b/) ? [{ name: 'integration/parallel/restore-test' }] : []),
+    ...(runs(/\b(restore|restoretest|archive|size|backup)\b/)
+      ? [{ name: 'integration/parallel/restore-test' }]
+      : []),
   ],
 );
 // The commit gate needs the server's headers.

@@ -35,6 +35,7 @@ import { measureRoleChecks } from './role-checks.js';
 import { measureSecondFaults } from './second-faults.js';
 import { measureSessions, sessionCases } from './sessions.js';
 import { Site } from './site.js';
+import { measureBackup, measureSizes } from './size.js';
 import { measureStatements } from './statements.js';
 import { measureSubscription } from './subscription.js';
 import { measureManyTables, measureUpgrade } from './upgrade.js';
@@ -97,6 +98,8 @@ const cases = {
     runs: 10,
     what: "whether a later commit can be restored after the master's host is lost under bulk writes",
   },
+  size: { runs: 3, what: 'commands, a failover and the workers with up to 300 databases and 50,000 tables' },
+  backup: { runs: 1, what: "a full backup of 2 GB on one core, against 0.9.0's options" },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
   pooled: { runs: 7, what: "the CPU time that it costs to keep a pool's clients apart" },
   path: {
@@ -121,7 +124,8 @@ const usage = `npm run bench [-- options]
   --idle SECONDS    the length of a run of idle (default 45)
   --http SECONDS    the length of a run of http (default 10)
   --tables N        the tables of tables (default 10000)
-  --megabytes N     only this size in restore and restoretest
+  --megabytes N     only this size in restore, restoretest and backup
+  --share N         only this share of the full size in size (default: 0, 0.1 and 1)
   --rows KIND       only the frozen or only the new rows of warm
   --gate on|off     the cases from load to watching only with or only without the commit gate
   --peers PARTS     only these parts of peers: ${peerParts.join()}
@@ -135,7 +139,7 @@ ${Object.entries(cases)
 
 const { values } = readArguments({
   usage,
-  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http', 'tables', 'megabytes'],
+  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http', 'tables', 'megabytes', 'share'],
   options: {
     runs: { type: 'string' },
     freezes: { type: 'string' },
@@ -145,6 +149,7 @@ const { values } = readArguments({
     http: { type: 'string', default: '10' },
     tables: { type: 'string', default: '10000' },
     megabytes: { type: 'string' },
+    share: { type: 'string' },
     rows: { type: 'string' },
     gate: { type: 'string' },
     peers: { type: 'string' },
@@ -287,6 +292,17 @@ for (const nodes of [3, 2])
     () => whyNoPgBackRest() || null,
   );
 await run(['archive'], measureLostHosts, () => whyNoPgBackRest() || null);
+const shares = values.share === undefined ? [0, 0.1, 1] : [Number(values.share)];
+await run(
+  ['size'],
+  (runs) => measureSizes(shares, runs),
+  () => whyNoPgBackRest() || null,
+);
+await run(
+  ['backup'],
+  (runs) => measureBackup(Number(values.megabytes ?? 2048), runs),
+  () => whyNoPgBackRest() || null,
+);
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);
 await run(['pooled'], measurePooledSessions, () => whyNoPooledServer || null);
 await run(

@@ -41,7 +41,7 @@ async function secondsAlone(scene: UpgradeScene): Promise<number> {
   return seconds;
 }
 
-const longestGapOf = (times: readonly number[]): number =>
+export const longestGapOf = (times: readonly number[]): number =>
   times.reduce((longest, at, i) => Math.max(longest, at - (times[i - 1] ?? at)), 0) / 1000;
 
 async function secondsWithoutWrites(scene: UpgradeScene): Promise<number> {
@@ -98,7 +98,7 @@ async function longestSilence(probe: () => Promise<boolean>, signal: AbortSignal
   return longestGapOf([...times, performance.now()]);
 }
 
-const peakMegabytesOf = ({ workerPid }: SetupHost): number =>
+export const peakMegabytesOf = ({ workerPid }: SetupHost): number =>
   Number(/VmHWM:\s+(\d+)/.exec(readFileOrEmpty(`/proc/${workerPid}/status`))?.[1]) / 1024;
 
 /** By the master's log, from the start of pg_upgrade until the step that follows it. */
