@@ -35,7 +35,7 @@ async function lossAt(
   { ownConninfo, dataDirectory, isStopping }: LossSearchOptions,
   target: string,
 ): Promise<string | null> {
-  const losses = await awaitLosses(ownConninfo, target, () => !isStopping());
+  const losses = await awaitLosses(ownConninfo, target, () => !isStopping(), { onlyMaster: true });
   const named = losses.filter(({ needsConsent }) => needsConsent).map(warningText);
   if (named.length > 0) return named.join('. ');
   // That search leaves out templates, and databases that refuse the login or are busy.

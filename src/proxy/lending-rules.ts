@@ -66,8 +66,10 @@ export function addressRules(server: ServerRules, source: string): readonly Rule
 export function lendingRules(server: ServerRules, source: string): readonly Rule[] {
   const forAll = (rule: Rule): boolean =>
     isForEveryAddress(rule) && matchesSource(rule, source, server) === true;
+  const places = new Map(server.rules.map((rule, i) => [rule, i]));
+  const wide = server.rules.filter(forAll);
   return addressRules(server, source).filter((rule) => {
-    const later = server.rules.slice(server.rules.indexOf(rule) + 1).filter(forAll);
+    const later = wide.filter((one) => (places.get(one) ?? 0) > (places.get(rule) ?? 0));
     const end = later.findIndex((one) => one.method !== 'trust' || !needsNoSecret(one));
     return !isCovered(rule, end < 0 ? later : later.slice(0, end));
   });

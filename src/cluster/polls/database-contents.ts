@@ -7,6 +7,7 @@ import { ConnectionError } from '../../postgres/client/failure.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { type Ask, type Fault, loadLocaleSql, type Probed, probeDatabase } from './database-probes.js';
 import { isUnexpected, type ReadFailure, readFailureOf } from './read-failure.js';
+import { changedCollationsSql } from './text-indexes.js';
 
 export interface Subscription {
   readonly database: string;
@@ -32,6 +33,8 @@ export interface DatabaseContents {
   /** The extensions that need a library. */
   readonly extensions: readonly string[];
   readonly changedCollations?: Probed['changedCollations'];
+  /** It was asked, and every named collation has its stored version, whether it is used or not. */
+  readonly hasSoundCollations?: boolean;
 }
 
 export interface DatabaseFault extends Fault {
@@ -90,10 +93,15 @@ interface SharedRow extends Pick<Contents, 'subscriptions' | 'overrides'> {
 
 const sessionsAtOnce = 3;
 
-interface Search {
+export interface Wanted {
+  readonly withProbes?: boolean;
+  readonly withCollations?: boolean;
+  readonly onVisit?: ((count: number) => void) | undefined;
+}
+
+interface Search extends Wanted {
   readonly conninfo: string;
   readonly deadline: number;
-  readonly withProbes: boolean;
 }
 
 /** Without `contents`, the one fault says why. */
@@ -106,16 +114,19 @@ interface Visit {
 export async function readContents(
   conninfo: string,
   timeoutMs: number,
-  withProbes: boolean,
+  wanted: Wanted = {},
 ): Promise<Contents> {
-  const search = { conninfo, deadline: performance.now() + timeoutMs, withProbes };
+  const search = { conninfo, deadline: performance.now() + timeoutMs, ...wanted };
   const [shared] = await inRegistry(search)<SharedRow>(sharedSql);
   const { names, locales, subscriptions, overrides } = shared as SharedRow;
   const ofLocales = await localeFaults(search, locales);
   const found = new Map<string, Visit>();
   const waiting = names.values();
   const visitWaiting = async (): Promise<void> => {
-    for (const name of waiting) found.set(name, await confirmedVisit(search, name));
+    for (const name of waiting) {
+      found.set(name, await confirmedVisit(search, name));
+      wanted.onVisit?.(names.length);
+    }
   };
   await Promise.all(Array.from({ length: sessionsAtOnce }, visitWaiting));
   const visits = names.flatMap((name) => found.get(name) ?? []);
@@ -178,8 +189,15 @@ async function visit(search: Search, name: string): Promise<Visit> {
         const { faults, ...probed } = search.withProbes
           ? await probeDatabase(ask, inRegistry(search))
           : { faults: [] };
+        // The check of the collations asks again after an error, and reports it.
+        const changed = search.withCollations ? await ask(changedCollationsSql).catch(() => null) : null;
         return {
-          contents: { ...(row as DatabaseContents), ...probed, name },
+          contents: {
+            ...(row as DatabaseContents),
+            ...probed,
+            name,
+            ...(changed?.length === 0 && { hasSoundCollations: true }),
+          },
           faults: faults.map((fault) => ({ ...fault, name })),
         };
       },

@@ -1,21 +1,24 @@
 /** Reads what may not survive a change of master: slots, client rules, settings, and the databases' contents. */
 
+import { keywordOf } from '../../core/formats/conninfo.js';
+import { majorOfNumber } from '../../core/formats/postgres-versions.js';
 import type { Voter } from '../../core/model/types.js';
 import { withReusedClient } from '../../postgres/client/reused-sessions.js';
 import { readFileRules, readMemberships } from '../../postgres/registry/hba.js';
-import type { Surroundings } from '../../settings/hba/matching.js';
+import { rulesWithLostClients } from '../../settings/hba/lost-clients.js';
+import type { Login, Surroundings } from '../../settings/hba/matching.js';
 import type { Rule } from '../../settings/hba/rules.js';
 import { formatLocation, ruleOfRow } from '../../settings/hba/rules.js';
 import { withReusedSession } from '../connection/session.js';
 import type { ClusterPoll } from './cluster-poll.js';
-import { answeringNodes, masterOf, pollCluster, pollSession } from './cluster-poll.js';
+import { answeringNodes, masterOf, nodeOf, pollCluster, pollSession } from './cluster-poll.js';
 import { type Contents, readContents } from './database-contents.js';
 import type { LogicalCluster } from './logical-poll.js';
 import { pollLogical } from './logical-poll.js';
 import { type EquippedNode, readEquipment } from './node-equipment.js';
 import { type OnUnread, readFailureOf, type UnreadFact } from './read-failure.js';
 
-export interface ServerRules {
+interface ServerRules {
   readonly rules: readonly Rule[];
   readonly memberships: Surroundings['memberships'];
 }
@@ -23,8 +26,8 @@ export interface ServerRules {
 export interface MoveFacts {
   readonly cluster: ClusterPoll;
   readonly logical: LogicalCluster | null;
-  /** By node. A node whose rules cannot be read has null. */
-  readonly rules: ReadonlyMap<string, ServerRules | null>;
+  /** By standby: the master's client rules whose clients it would refuse. */
+  readonly lostRules: ReadonlyMap<string, readonly Rule[]>;
   /** The nodes that answered. */
   readonly equipped?: readonly EquippedNode[];
   /** The master's, or else another node's. Null if no node answered. */
@@ -37,10 +40,18 @@ export interface MoveFacts {
 /** How long the databases may be searched. Writes wait during a failover, and systemd during a handover. */
 export const searchTimeoutsMs = { urgent: 1500, usual: 5000, thorough: 30_000 } as const;
 
+export interface SearchOptions {
+  /** Leaves out the standbys' databases. Only the master's can hold something whose loss needs consent. */
+  readonly onlyMaster?: boolean;
+  /** Called for each database of each node, with the number of that node's databases. */
+  readonly onVisit?: (count: number) => void;
+}
+
 /** Never rejects, because a fact that cannot be read must not stop a move. */
 export async function pollMoveFacts(
   cluster: ClusterPoll,
   searchMs: number = searchTimeoutsMs.usual,
+  { onlyMaster = false, onVisit }: SearchOptions = {},
 ): Promise<MoveFacts> {
   const answering = answeringNodes(cluster);
   const nodes = masterOf(cluster) === null ? [] : answering;
@@ -52,8 +63,14 @@ export async function pollMoveFacts(
   };
   const contentsOf = async ({ name, conninfo }: Voter) => {
     // A move does not depend on what the old master's host has.
-    const withProbes = name !== master || searchMs >= searchTimeoutsMs.thorough;
-    const found = await readContents(conninfo, searchMs, withProbes).catch(onUnread(name, 'the databases'));
+    const isThorough = searchMs >= searchTimeoutsMs.thorough;
+    if (onlyMaster && name !== master) return [];
+    const wanted = {
+      withProbes: name !== master || isThorough,
+      withCollations: name === master && isThorough,
+      onVisit,
+    };
+    const found = await readContents(conninfo, searchMs, wanted).catch(onUnread(name, 'the databases'));
     return found === null ? [] : [[name, found] as const];
   };
   const [logical, rules, equipped, contents] = await Promise.all([
@@ -70,7 +87,7 @@ export async function pollMoveFacts(
   return {
     cluster,
     logical,
-    rules: new Map(rules),
+    lostRules: await lostRulesOf(cluster, new Map(rules)),
     equipped: equipped.filter((node) => node !== null),
     contents: contentsByNode.get(master ?? '') ?? [...contentsByNode.values()][0] ?? null,
     contentsByNode,
@@ -85,13 +102,36 @@ function rulesOf({ name, conninfo }: Voter, onUnread: OnUnread): Promise<ServerR
   })).catch(onUnread(name, 'the client rules'));
 }
 
+async function lostRulesOf(
+  cluster: ClusterPoll,
+  rules: ReadonlyMap<string, ServerRules | null>,
+): Promise<MoveFacts['lostRules']> {
+  const lost = new Map<string, readonly Rule[]>();
+  const master = nodeOf(cluster, cluster.registry.master)?.voter;
+  const before = rules.get(master?.name ?? '');
+  if (master === undefined || !before) return lost;
+  const major = majorOfNumber(masterOf(cluster)?.serverVersion ?? 0);
+  const around = { major, memberships: before.memberships, interfaces: null };
+  // The lines for workers and standbys may name other hosts on each node. `check` tries those logins.
+  const workers = keywordOf(master.conninfo, 'user');
+  const isClient = ({ user, database }: Login): boolean => database !== null && user !== workers;
+  for (const [name, after] of rules)
+    if (after !== null && after !== before)
+      lost.set(name, await rulesWithLostClients(before.rules, after.rules, around, isClient));
+  return lost;
+}
+
 /**
  * Polls the cluster in a session of its own, because a poll that times out closes its session. A role may
  * request a switchover without the right to poll. Returns null if no node is registered.
  */
-export function readMoveFacts(conninfo: string, searchMs?: number): Promise<MoveFacts | UnreadFact | null> {
+export function readMoveFacts(
+  conninfo: string,
+  searchMs?: number,
+  options?: SearchOptions,
+): Promise<MoveFacts | UnreadFact | null> {
   return withReusedSession(conninfo, pollCluster).then(
-    (cluster) => (cluster === null ? null : pollMoveFacts(cluster, searchMs)),
+    (cluster) => (cluster === null ? null : pollMoveFacts(cluster, searchMs, options)),
     (error: unknown) => ({
       ...readFailureOf(error),
       node: 'the master',

@@ -39,6 +39,10 @@ export const collationsSql = `select '100' as oid, null as name, coalesce(j ->> 
   where collprovider <> 'd' and (oid >= 16384 or oid < 12000
     or oid in (select refobjid from pg_depend where refclassid = 'pg_collation'::regclass))`;
 
+/** The named collations whose library has another version now, which is in the column `actual`. */
+export const changedCollationsSql = `select * from (select c.*, pg_collation_actual_version(oid::oid) as actual from (${collationsSql}) c
+  where name is not null and version is not null) c where version <> actual`;
+
 /** pg_depend has no rows for built-in functions and collations, so they are found in the stored expressions. */
 export const textIndexesSql = `select * from (
   select format('%s.%I', c.relnamespace::regnamespace, c.relname) as name,

@@ -1,16 +1,21 @@
-/** Compares two lists of rules by sample logins, to find the clients that only one of them admits. Pure. */
+/**
+ * Compares two lists of rules by sample logins, to find the clients that only one of them admits.
+ * The work grows with the square of the rules, so it gives way to the event loop.
+ */
 
+import { pacer } from '../../pacer.js';
 import type { Token } from '../../text/authentication-lines.js';
 import { contains, endsOf } from './addresses.js';
 import {
   acceptsSameCredentials,
   admits,
   decidingRule,
+  demandOf,
   type Login,
   type Surroundings,
   transportsOf,
 } from './matching.js';
-import type { Rule } from './rules.js';
+import { type Rule, ruleText } from './rules.js';
 
 /** No role and no database has this name, so it stands for all that no rule names. */
 const anyOther = '';
@@ -61,40 +66,66 @@ function stillAdmits(old: Rule, next: Rule | null): boolean {
   return acceptsSameCredentials(old, next) || (old.method === 'md5' && next?.method === 'scram-sha-256');
 }
 
+/** Equal for rules that match the same logins, and demand the same. A quoted word is no keyword. */
+function keyOf(rule: Rule): string {
+  const quotes = [...rule.databases, ...rule.users].map(({ isQuoted }) => Number(isQuoted)).join('');
+  return `${ruleText(rule)} ${quotes} ${demandOf(rule)}`;
+}
+
 /** The rules of `before` that admit a client whom `after` refuses, or asks for other credentials. */
-export function rulesWithLostClients(
+export async function rulesWithLostClients(
   before: readonly Rule[],
   after: readonly Rule[],
   around: Surroundings,
   counts: (login: Login) => boolean,
-): readonly Rule[] {
-  return before.filter(admits).filter((rule) => {
+): Promise<readonly Rule[]> {
+  const pause = pacer();
+  const firstPlaces = new Map(before.map((rule, i) => [keyOf(rule), i] as const).reverse());
+  const formerPlaces = after.map((rule) => firstPlaces.get(keyOf(rule)) ?? Infinity);
+  const losesClients = async (rule: Rule, place: number): Promise<boolean> => {
+    // A rule that stays can lose clients only to one that was not ahead of it before.
+    const kept = formerPlaces.indexOf(place);
+    const isHarmless = (one: Rule, i: number): boolean =>
+      i >= kept || (formerPlaces[i] ?? Infinity) < place || stillAdmits(rule, one);
+    if (kept >= 0 && after.every(isHarmless)) return false;
     const stricter = after.filter((one) => !stillAdmits(rule, one));
-    for (const login of samplesOf(rule, stricter, around))
+    for (const login of samplesOf(rule, stricter, around)) {
+      await pause();
       if (
         counts(login) &&
         !stillAdmits(rule, decidingRule(after, login, around)) &&
         decidingRule(before, login, around) === rule
       )
         return true;
+    }
     return false;
-  });
+  };
+  const lost: Rule[] = [];
+  for (const [place, rule] of before.entries()) {
+    await pause();
+    if (admits(rule) && (await losesClients(rule, place))) lost.push(rule);
+  }
+  return lost;
 }
 
 /** The shared rules of `before` whose clients are admitted by one of the node's own lines in `after`. */
-export function unrevokedRules(
+export async function unrevokedRules(
   before: readonly Rule[],
   after: readonly Rule[],
   around: Surroundings,
-): readonly { readonly removed: Rule; readonly own: Rule }[] {
-  return before
-    .filter((rule) => rule.isShared && admits(rule))
-    .flatMap((removed) => {
-      for (const login of samplesOf(removed, [], around)) {
-        const own = decidingRule(after, login, around);
-        if (admits(own) && !own.isShared && decidingRule(before, login, around) === removed)
-          return [{ removed, own }];
-      }
-      return [];
-    });
+): Promise<readonly { readonly removed: Rule; readonly own: Rule }[]> {
+  const pause = pacer();
+  const staying = new Set(after.filter(({ isShared }) => isShared).map(keyOf));
+  const owns = after.filter(({ isShared }) => !isShared);
+  const found: { readonly removed: Rule; readonly own: Rule }[] = [];
+  for (const removed of before.filter((rule) => rule.isShared && admits(rule) && !staying.has(keyOf(rule))))
+    for (const login of samplesOf(removed, [], around)) {
+      await pause();
+      const own = decidingRule(owns, login, around);
+      if (!admits(own) || decidingRule(after, login, around) !== own) continue;
+      if (decidingRule(before, login, around) !== removed) continue;
+      found.push({ removed, own });
+      break;
+    }
+  return found;
 }

@@ -1,5 +1,6 @@
 /** Checks shared rules on one node: against its server's program, its pg_hba.conf and the logins it needs. */
 import type pg from 'pg';
+import { pacer } from '../../pacer.js';
 import { type HbaServer, readMemberships } from '../../postgres/registry/hba.js';
 import { fileProblems, type HbaFile, rulesNow, rulesWith } from './hba-file.js';
 import { clientLogins, clusterLogins, interfacesOfHost, poolLogins, superuserLogin } from './known-logins.js';
@@ -53,7 +54,7 @@ export async function validateRules(
   const around = { major: server.major, memberships, interfaces: interfacesOfHost() };
   const broken = (logins: readonly KnownLogin[]): readonly string[] =>
     logins.flatMap((login) => lockoutOf(login, before, after, around) ?? []);
-  const unrevoked = unrevokedRules(before, after, around).map(
+  const unrevoked = (await unrevokedRules(before, after, around)).map(
     ({ removed, own }) =>
       `${own.place} still admits clients of the removed rule "${ruleText(removed)}"; to keep them out, share that rule with the method reject`,
   );
@@ -64,13 +65,19 @@ export async function validateRules(
     ),
   ).map((text) => `${text}, which a pool needs; pgkeeper hba of release 0.9.0 or later keeps that login`);
   const clients = clientLogins([...server.clients, ...(await poolClients(node.client, server, consoles))]);
-  const lost = clients.filter((login) => broken([login]).length > 0);
+  const pause = pacer();
+  const lost = new Map<KnownLogin, readonly string[]>();
+  for (const login of clients) {
+    await pause();
+    const texts = broken([login]);
+    if (texts.length > 0) lost.set(login, texts);
+  }
   return {
     problems: [],
     lockouts: shortened([...broken(await clusterLogins(server, node.name)), ...ofPools]),
     warnings: [
-      ...lostRoles(lost),
-      ...shortened([...unrevoked, ...broken([superuserLogin(server), ...lost])]),
+      ...lostRoles([...lost.keys()]),
+      ...shortened([...unrevoked, ...broken([superuserLogin(server)]), ...[...lost.values()].flat()]),
     ],
   };
 }

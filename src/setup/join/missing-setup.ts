@@ -80,7 +80,7 @@ export function missingLines(missing: readonly Missing[]): readonly string[] {
 const ownLogin = ({ conninfo, source }: PreparedJoin): string => withPassword(conninfo, source.password);
 
 async function missingExtensions(ready: PreparedJoin): Promise<readonly Missing[]> {
-  const { databases } = await readContents(ready.source.session.conninfo, searchTimeoutsMs.usual, false);
+  const { databases } = await readContents(ready.source.session.conninfo, searchTimeoutsMs.usual);
   const used = [...new Set(databases.flatMap(({ extensions }) => extensions))];
   const sql = `select name from unnest($1::text[]) name
     where name not in (select a.name::text from pg_available_extensions a) order by 1`;

@@ -136,7 +136,7 @@ function factsWithSlot(...copiedTo: string[]) {
     },
   });
   const logical = { master: node('n1'), standbys: [node('n2'), node('n3')] };
-  return { cluster: clusterOf(), logical, rules: new Map() };
+  return { cluster: clusterOf(), logical, lostRules: new Map() };
 }
 
 test('explain, a switchover and a handover know of the same loss', () => {

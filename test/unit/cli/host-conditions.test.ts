@@ -16,7 +16,7 @@ import { explained } from '../../support/diagnosis.js';
 const shows = (condition: HostCondition, node: string) => ({
   poll: { hostNotices: [formatHostNotice(condition, node)] },
 });
-const factsOf = (cluster: ClusterPoll) => ({ cluster, logical: null, rules: new Map() });
+const factsOf = (cluster: ClusterPoll) => ({ cluster, logical: null, lostRules: new Map() });
 
 test('status, check and explain name a replaced program, as a warning', () => {
   const cluster = clusterOf({ n2: shows('replaced', 'n2') });

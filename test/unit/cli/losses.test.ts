@@ -33,7 +33,7 @@ function factsOf(
     ...changes[name],
   }));
   const none = { subscriptions: [], overrides: [], databases: [], unread: [] };
-  return { cluster, logical: null, rules: new Map(), equipped, contents: { ...none, ...contents } };
+  return { cluster, logical: null, lostRules: new Map(), equipped, contents: { ...none, ...contents } };
 }
 
 const textOf = (findings: readonly Finding[]): string => findings.map(warningText).join('\n');

@@ -125,9 +125,9 @@ test('a lockout is found by the first rule that matches', () => {
   assert.match(lockout('host replication all all reject', { database: null }) ?? '', /for replication/);
 });
 
-test('clients are lost by a missing rule, a narrower one, or an earlier reject', () => {
-  const lost = (before: string, after: string): readonly string[] =>
-    rulesWithLostClients(ownRules(before), ownRules(after), around, () => true).map(ruleText);
+test('clients are lost by a missing rule, a narrower one, or an earlier reject', async () => {
+  const lost = async (before: string, after: string) =>
+    (await rulesWithLostClients(ownRules(before), ownRules(after), around, () => true)).map(ruleText);
   const app = 'host shop app 10.0.0.0/16 md5';
   const all = 'host all all all md5';
   for (const after of [
@@ -136,7 +136,7 @@ test('clients are lost by a missing rule, a narrower one, or an earlier reject',
     'host all app 10.0.0.0 255.0.0.0 scram-sha-256',
     `host all other all reject\n${app}`,
   ])
-    assert.deepEqual(lost(app, after), [], after);
+    assert.deepEqual(await lost(app, after), [], after);
   for (const after of [
     '',
     'host shop app 10.0.0.0/24 md5',
@@ -144,23 +144,41 @@ test('clients are lost by a missing rule, a narrower one, or an earlier reject',
     'host shop app 10.0.0.0/16 ident',
     `host all all 10.0.3.4/32 reject\n${app}`,
   ])
-    assert.deepEqual(lost(app, after), [app], after);
-  assert.deepEqual(lost(all, `host shop app 10.0.0.0/8 reject\n${all}`), [all]);
-  assert.deepEqual(lost(`host all app all reject\n${app}`, ''), [], 'the master refuses that client too');
+    assert.deepEqual(await lost(app, after), [app], after);
+  assert.deepEqual(await lost(all, `host shop app 10.0.0.0/8 reject\n${all}`), [all]);
+  assert.deepEqual(
+    await lost(`host all app all reject\n${app}`, ''),
+    [],
+    'the master refuses that client too',
+  );
+  const reject = 'host all all 10.0.3.4/32 reject';
+  assert.deepEqual(await lost(`${app}\n${reject}`, `${reject}\n${app}`), [app], 'a rule has moved ahead');
   const named = 'host all +staff app.example.com md5';
-  assert.deepEqual([lost(named, named), lost(named, app)], [[], [named]]);
+  assert.deepEqual([await lost(named, named), await lost(named, app)], [[], [named]]);
 });
 
-test("a removed rule is not revoked while one of the node's own lines admits its clients", () => {
+test("a removed rule is not revoked while one of the node's own lines admits its clients", async () => {
   const [removed, wide] = [
     parseSharedRules('host shop app 10.0.0.0/16 md5'),
     ownRules('host all all 10.0.0.0/8 md5'),
   ];
-  const unrevoked = (next: string): number =>
-    unrevokedRules([...removed, ...wide], [...parseSharedRules(next), ...wide], around).length;
-  assert.equal(unrevoked(''), 1);
-  assert.equal(unrevoked('host shop app 10.0.0.0/16 reject'), 0);
-  assert.equal(unrevoked('host shop app 10.0.0.0/16 md5'), 0);
+  const unrevoked = async (next: string) =>
+    (await unrevokedRules([...removed, ...wide], [...parseSharedRules(next), ...wide], around)).length;
+  assert.equal(await unrevoked(''), 1);
+  assert.equal(await unrevoked('host shop app 10.0.0.0/16 reject'), 0);
+  assert.equal(await unrevoked('host shop app 10.0.0.0/16 md5'), 0);
+});
+
+test('comparing many rules gives way to timers', async () => {
+  const rules = (network: number): string =>
+    Array.from({ length: 1000 }, (_, i) => `host d${i} r${i} 10.${network}.${i >> 8}.${i % 256}/32 md5`).join(
+      '\n',
+    );
+  let ticks = 0;
+  const timer = setInterval(() => ticks++, 1);
+  const lost = await rulesWithLostClients(ownRules(rules(1)), ownRules(rules(2)), around, () => true);
+  clearInterval(timer);
+  assert.deepEqual([lost.length, ticks > 0], [1000, true]);
 });
 
 test('the text of a rule keeps the quotes that its names need', () => {

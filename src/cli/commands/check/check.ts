@@ -9,6 +9,7 @@ import { withoutFollowUps } from '../../../cluster/diagnosis/follow-ups.js';
 import { otherHostFindings } from '../../../cluster/diagnosis/subjects/failed-checks.js';
 import { verdictFindings } from '../../../cluster/diagnosis/subjects/failover.js';
 import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
+import { answeringNodes } from '../../../cluster/polls/cluster-poll.js';
 import { pollFollowing } from '../../../cluster/polls/following-probe.js';
 import { readLateRenewal } from '../../../cluster/polls/late-renewals.js';
 import { pollEndDates, pollWithFreshLogins } from '../../../cluster/polls/login-poll.js';
@@ -23,6 +24,7 @@ import { updateTopic } from '../../../proxy/managed.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { print, printJson } from '../../../terminal/output.js';
+import { type Show, withProgress } from '../../../terminal/progress.js';
 import { type ClusterInput, clusterChecks, runInOrder, type ServerInput, serverChecks } from './checks.js';
 import { nextStartTopic } from './next-start.js';
 import { postmasterHere } from './own-host.js';
@@ -40,7 +42,7 @@ export async function runCheck(request: LoadRequest, options: CheckOptions): Pro
     Promise.reject(withStopHint(error, settings.dataDirectory)),
   );
   try {
-    const report = await examine(session, settings);
+    const report = await withProgress((show) => examine(session, settings, show));
     const healthy = report.findings.every((finding) => finding.level !== 'problem');
     if (options.json === true) printJson(jsonOf(report, healthy));
     else for (const line of reportLines(report, { verbose: options.verbose === true })) print(line);
@@ -50,7 +52,8 @@ export async function runCheck(request: LoadRequest, options: CheckOptions): Pro
   }
 }
 
-async function examine(session: Session, settings: LoadedSettings): Promise<Report> {
+async function examine(session: Session, settings: LoadedSettings, show: Show): Promise<Report> {
+  show('checking the servers');
   const name = settings.values.get('node_name')?.text ?? 'this server';
   const facts = await readServerFacts(session.client, name).catch((error: unknown) => {
     const command = grantsCommand(parseTarget(session.conninfo));
@@ -81,7 +84,7 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
   const findings =
     cluster === null
       ? [...found, ...unregistered(hasObjects, facts)]
-      : withoutFollowUps(await withClusterFindings(found, { ...input, cluster }));
+      : withoutFollowUps(await withClusterFindings(found, { ...input, cluster }, show));
   return { settings, servers: peers.facts, cluster, findings };
 }
 
@@ -89,10 +92,15 @@ async function examine(session: Session, settings: LoadedSettings): Promise<Repo
 async function withClusterFindings(
   earlier: readonly Finding[],
   input: ClusterInput,
+  show: Show,
 ): Promise<readonly Finding[]> {
   const { session, facts, postmaster, unread, cluster, peers } = input;
   const following = await pollFollowing(cluster, postmaster === null ? null : facts.name);
-  const moveFacts = await pollMoveFacts(cluster, searchTimeoutsMs.thorough);
+  let visits = 0;
+  const onVisit = (count: number): void =>
+    show(`checking each node's databases: ${++visits} of ${count * answeringNodes(cluster).length}`);
+  const moveFacts = await pollMoveFacts(cluster, searchTimeoutsMs.thorough, { onVisit });
+  show('checking the hosts, backups and proxies');
   const diagnosis = diagnose({
     cluster,
     servers: peers.facts,
@@ -112,7 +120,7 @@ async function withClusterFindings(
     ...diagnosed,
     ...(await runInOrder(
       clusterChecks.map(({ run }) => run),
-      { ...input, diagnosed },
+      { ...input, moveFacts, diagnosed },
     )),
     ...otherHostFindings(
       cluster,

@@ -10,6 +10,7 @@ import { loginDemandFindings } from '../../../cluster/diagnosis/prerequisites/lo
 import { sharedBuffersAdvice } from '../../../cluster/diagnosis/prerequisites/shared-buffers.js';
 import { workerGraceFindings } from '../../../cluster/diagnosis/prerequisites/worker-grace.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
+import type { MoveFacts } from '../../../cluster/polls/move-facts.js';
 import { recordIn } from '../../../cluster/polls/read-failure.js';
 import { ruleFileFaults } from '../../../cluster/requests/next-start.js';
 import { majorOfNumber } from '../../../core/formats/postgres-versions.js';
@@ -65,7 +66,11 @@ export interface ClusterInput extends ServerInput {
   readonly cluster: ClusterPoll;
 }
 
-export interface DiagnosedInput extends ClusterInput {
+export interface SearchedInput extends ClusterInput {
+  readonly moveFacts: MoveFacts;
+}
+
+export interface DiagnosedInput extends SearchedInput {
   readonly diagnosed: readonly Finding[];
 }
 
@@ -74,7 +79,7 @@ type Run<Input> = (input: Input) => readonly Finding[] | Promise<readonly Findin
 /** `worker` says which workers run the check too. They keep only the faults that it finds. */
 export type Check<Input> =
   | { readonly worker: 'every-host'; readonly run: Run<Input>; readonly runInWorker: Run<HostInput> }
-  | { readonly worker: 'master'; readonly run: Run<Input>; readonly runInWorker: Run<ClusterInput> }
+  | { readonly worker: 'master'; readonly run: Run<Input>; readonly runInWorker: Run<SearchedInput> }
   | { readonly worker: 'never'; readonly run: Run<Input> };
 
 const onEveryHost = (run: Run<HostInput>): Check<HostInput> => ({
@@ -82,7 +87,7 @@ const onEveryHost = (run: Run<HostInput>): Check<HostInput> => ({
   run,
   runInWorker: run,
 });
-const onMaster = (run: Run<ClusterInput>): Check<ClusterInput> => ({
+const onMaster = (run: Run<SearchedInput>): Check<SearchedInput> => ({
   worker: 'master',
   run,
   runInWorker: run,
@@ -212,7 +217,7 @@ export const clusterChecks: readonly Check<DiagnosedInput>[] = [
   },
   onMaster(({ cluster }) => workerGraceFindings(cluster)),
   onMaster(({ cluster }) => replicationHostFindings(cluster)),
-  onMaster(({ cluster }) => collationFindings(cluster)),
+  onMaster(({ moveFacts }) => collationFindings(moveFacts)),
   onMaster(({ cluster }) => clientRuleFindings(cluster)),
   {
     worker: 'master',

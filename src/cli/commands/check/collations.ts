@@ -3,12 +3,12 @@
 import pg from 'pg';
 import { type Finding, faultAbout } from '../../../cluster/diagnosis/finding.js';
 import { unreadFinding } from '../../../cluster/diagnosis/unread.js';
-import { type ClusterPoll, masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
-import { searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
+import { masterOf, nodeOf } from '../../../cluster/polls/cluster-poll.js';
+import { type MoveFacts, searchTimeoutsMs } from '../../../cluster/polls/move-facts.js';
 import { readFailureOf } from '../../../cluster/polls/read-failure.js';
 import {
   type Collation,
-  collationsSql,
+  changedCollationsSql,
   refreshCommands,
   reindexCommands,
   type TextIndex,
@@ -32,10 +32,8 @@ const databasesSql = (
     from to_jsonb(d) j, lateral (select ${actual} as actual) a where j ->> 'datcollversion' <> actual) c
   where datallowconn and datconnlimit <> -2 order by changed is null, datname`;
 
-const changedSql = `select * from (select c.*, pg_collation_actual_version(oid::oid) as actual from (${collationsSql}) c
-  where name is not null and version is not null) c where version <> actual`;
-
-export async function collationFindings(cluster: ClusterPoll): Promise<readonly Finding[]> {
+export async function collationFindings({ cluster, contents }: MoveFacts): Promise<readonly Finding[]> {
+  const sound = new Set(contents?.databases.flatMap((one) => (one.hasSoundCollations ? one.name : [])));
   const [poll, master] = [masterOf(cluster), nodeOf(cluster, cluster.registry.master)?.voter];
   if (poll === null || master === undefined) return [];
   const until = performance.now() + searchTimeoutsMs.thorough;
@@ -64,7 +62,8 @@ export async function collationFindings(cluster: ClusterPoll): Promise<readonly 
   type Database = { name: string; isOpen: boolean; changed: readonly Changed[] | null };
   for (const database of (await read<Database>(master.conninfo, databasesSql(actual))) ?? []) {
     const there = withKeywords(master.conninfo, { dbname: database.name });
-    const named = database.isOpen ? await read<Changed>(there, changedSql) : null;
+    const named =
+      database.isOpen && !sound.has(database.name) ? await read<Changed>(there, changedCollationsSql) : null;
     const changed = [...(database.changed ?? []), ...(named ?? [])];
     if (changed.length > 0)
       findings.push(

@@ -96,7 +96,7 @@ async function clusterFindings(
   const input = { session, settings, name, postmaster: null, inRecovery, registry: cluster.registry };
   const findings = [
     ...diagnose({ cluster, servers, moveFacts }).findings,
-    ...(await runInOrder(ofMaster, { ...input, facts, cluster, peers, unread: [] })),
+    ...(await runInOrder(ofMaster, { ...input, facts, cluster, peers, moveFacts, unread: [] })),
   ].filter(({ node, topic }) => !known.some((one) => one.node === node && one.topic === topic));
   return { findings: [...failed, ...withRightsOnce(findings)], isPartial };
 }

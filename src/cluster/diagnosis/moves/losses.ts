@@ -1,12 +1,9 @@
 /** What would not survive a change of master. Every command that moves the master names it beforehand. Pure. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { keywordOf } from '../../../core/formats/conninfo.js';
 import { isManagedSlot } from '../../../core/formats/slot-names.js';
-import { rulesWithLostClients } from '../../../settings/hba/lost-clients.js';
-import type { Login } from '../../../settings/hba/matching.js';
 import { ruleText } from '../../../settings/hba/rules.js';
-import { answered, masterOf, nodeOf } from '../../polls/cluster-poll.js';
+import { masterOf } from '../../polls/cluster-poll.js';
 import type { MoveFacts } from '../../polls/move-facts.js';
 import type { EquippedNode } from '../../polls/node-equipment.js';
 import type { Finding } from '../finding.js';
@@ -144,20 +141,10 @@ function uncomparedSlots(facts: MoveFacts, target: string): readonly Loss[] {
 }
 
 /** The master's client rules whose clients the target would refuse. */
-function clientLosses({ cluster, rules }: MoveFacts, target: string): readonly Loss[] {
-  const master = nodeOf(cluster, cluster.registry.master);
-  const [before, after] = [rules.get(master?.voter.name ?? ''), rules.get(target)];
-  if (master === undefined || !before || !after) return [];
-  const major = Math.floor((answered(master)?.serverVersion ?? 0) / 10_000);
-  const around = { major, memberships: before.memberships, interfaces: null };
-  // The lines for workers and standbys may name other hosts on each node. `check` tries those logins.
-  const workers = keywordOf(master.voter.conninfo, 'user');
-  const isClient = ({ user, database }: Login): boolean => database !== null && user !== workers;
-  const lost = rulesWithLostClients(before.rules, after.rules, around, isClient).map(
-    (rule) => `"${ruleText(rule)}"`,
-  );
+function clientLosses({ cluster, lostRules }: MoveFacts, target: string): readonly Loss[] {
+  const lost = (lostRules.get(target) ?? []).map((rule) => `"${ruleText(rule)}"`);
   if (lost.length === 0) return [];
-  const text = `pg_hba.conf of ${target} would refuse clients that ${master.voter.name} admits by ${formatFirstItems(lost)}`;
+  const text = `pg_hba.conf of ${target} would refuse clients that ${cluster.registry.master} admits by ${formatFirstItems(lost)}`;
   const fix = 'to give every node the same rules: pgkeeper hba --file FILE';
   return [lossOf(lostClients, target, { text, fix })];
 }
