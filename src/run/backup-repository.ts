@@ -4,11 +4,11 @@
  */
 
 import { dirname } from 'node:path';
+import { misreadVariable } from '../process/archive/passphrase.js';
 import { pgBackRestCallOf } from '../process/archive/pgbackrest-call.js';
 import { parseJson } from '../process/archive/repository.js';
 import { causeOf } from '../process/backup-output.js';
 import { runShell } from '../process/run-command.js';
-import { passphraseFault, passphraseVariable } from '../setup/backup/s3-options.js';
 import type { SettingValues } from '../setup/host/options.js';
 import { oneLine } from '../text/one-line.js';
 import { parseBoolean } from '../text/setting-values.js';
@@ -60,11 +60,7 @@ export async function repositoryObstacle(command: string, dataDirectory: string)
     const faulty = (stanza.repo ?? [stanza]).find(({ status }) => status.code !== missingStanza);
     if (faulty !== undefined) return unreadable(oneLine(causeOf(faulty.status.message)));
   }
-  const fault = passphraseFault(process.env[passphraseVariable]);
-  return (
-    fault &&
-    `${passphraseVariable} ${fault}. Give only the passphrase, and start the node again. No cluster is created until then`
-  );
+  return misreadVariable(process.env);
 }
 
 const againMs = 5000;

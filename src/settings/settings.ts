@@ -202,6 +202,12 @@ export const settingsTable = {
     '02:00',
     'time of day, in UTC, of the scheduled backup; the times between backups count from it',
   ),
+  backupCreatesStanza: setting(
+    'backup_creates_stanza',
+    onOff,
+    'off',
+    "the master creates pgBackRest's stanza if the repository lacks it, and takes a backup",
+  ),
   restoreTestEveryMs: setting(
     'restore_test_every',
     intervalOrOff(longestBackupIntervalMs),

@@ -85,8 +85,8 @@ backup:
   # The repository of pgBackRest, also for `restore`. Give a claim that all pods can mount (ReadWriteMany),
   # or a repo1-type in `options`.
   existingClaim: ''
-  # The section [global] of pgbackrest.conf. A new release keeps 14 days of backups, and has compress-type: zst,
-  # repo1-bundle: y and repo1-block: y. An upgraded one keeps what it has. On a large node, raise process-max.
+  # The section [global] of pgbackrest.conf. A new release keeps 14 days of backups, and has compress-type: zst
+  # and repo1-bundle: y. `helm upgrade` keeps what a release has. For large data, add process-max and repo1-block.
   options:
     start-fast: 'y'
   # A Secret whose keys become variables, such as PGBACKREST_REPO1_S3_KEY_SECRET.

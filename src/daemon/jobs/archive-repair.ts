@@ -21,6 +21,7 @@ import { carryRetentionOver } from '../../process/archive/records.js';
 import { NoStanza, Repository, type StoredBackup } from '../../process/archive/repository.js';
 import type { History } from '../../process/copy/timelines.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
+import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 
 /** `idle` applies while nothing is archived and nothing is wrong. */
@@ -36,7 +37,7 @@ export interface RepairOptions {
   /** `foreign` may have changed. */
   readonly onChange: () => void;
   readonly onNoMarker: () => void;
-  readonly backupCommand: () => string;
+  readonly settings: () => Pick<Settings, 'backupCommand' | 'backupCreatesStanza'>;
   /** With a time, only if the schedule counts on a backup from before it. */
   readonly requestFullBackup: (unlessSince?: number) => Promise<unknown>;
 }
@@ -127,8 +128,10 @@ export class ArchiveRepair {
     const writer = new Repository(pgBackRestCallOf(local.command, true) ?? call, dataDirectory, options);
     const request = { ...local, dataDirectory, repository, writer, history };
     const since = Date.now();
+    const { backupCommand, backupCreatesStanza } = this.#options.settings();
     const found = await this.#comparer.compare(request, !this.#hasSeenFork).catch(async (error: unknown) => {
-      if (error instanceof NoStanza) await this.#fillNewRepository('stanza-create', since);
+      if (error instanceof NoStanza && backupCreatesStanza && backupCommand.trim() !== '')
+        await this.#fillNewRepository(since);
       throw error;
     });
     signal.throwIfAborted();
@@ -138,14 +141,14 @@ export class ArchiveRepair {
     const isDone = found.missing.length === 0 || (await this.#repair(task, request, found, signal));
     if (found.gap.length === 0) this.#gapAfter = null;
     this.#hasSeenFork ||= isDone;
-    if (found.base === undefined) await this.#fillNewRepository('backup', since);
-    else await this.#checkBase(request, found.base);
+    if (found.base !== undefined) await this.#checkBase(request, found.base);
+    else if (findPgBackRest(backupCommand, 'backup') !== null) await this.#fillNewRepository(since);
     [this.#pauseMs, this.#hasWarned] = [isDone ? null : yieldMs, false];
   }
 
   /** The schedule goes by pgkeeper.backups, which does not know that the repository or the stanza is another one now. */
-  async #fillNewRepository(action: string, since: number): Promise<void> {
-    if (this.#hasAskedForFirst || findPgBackRest(this.#options.backupCommand(), action) === null) return;
+  async #fillNewRepository(since: number): Promise<void> {
+    if (this.#hasAskedForFirst) return;
     await this.#options.requestFullBackup(since);
     this.#hasAskedForFirst = true;
   }

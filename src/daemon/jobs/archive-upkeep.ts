@@ -109,7 +109,6 @@ export class ArchiveUpkeep {
       periodOf,
       onChange,
       onNoMarker: () => this.#marker.reset(),
-      backupCommand: () => options.settings().backupCommand,
       requestFullBackup: (unlessSince) =>
         withClient(
           options.settings().ownConninfo,

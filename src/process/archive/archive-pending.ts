@@ -65,7 +65,7 @@ export async function archivePending(request: ArchiveRequest): Promise<number> {
     const details = { count: archived.length, segments: formatRanges(archived, request.segmentBytes) };
     request.onNote({ code: 'wal-archived', details });
   }
-  const left = files.filter(({ name }) => !archived.includes(name));
+  const left = without(files, archived);
   if (left.length === 0 || request.signal?.aborted === true) return left.length;
   const names = new Set(left.map(({ name }) => name));
   await holdPendingFiles(dataDirectory, request.limitBytes, (name) => names.has(name)).catch(() => undefined);
@@ -121,7 +121,7 @@ async function archiveFiles(request: ArchiveRequest, files: readonly PendingFile
     }
     const began = performance.now();
     const first = await tryEach(request, files);
-    const left = files.filter(({ name }) => !first.archived.includes(name));
+    const left = without(files, first.archived);
     if (left.length === 0 || performance.now() - began >= request.timeoutMs / 2) return first;
     await delay(retryPauseMs);
     const second = await tryEach(request, left);
@@ -223,4 +223,12 @@ export function formatRanges(names: readonly string[], segmentBytes: number): st
       return follows(names[i + 1], name) ? '' : ` to ${name}`;
     })
     .join('');
+}
+
+function without<T extends { readonly name: string }>(
+  files: readonly T[],
+  names: readonly string[],
+): readonly T[] {
+  const known = new Set(names);
+  return files.filter(({ name }) => !known.has(name));
 }

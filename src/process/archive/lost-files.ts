@@ -9,8 +9,8 @@ interface Stanza {
   readonly backup: readonly {
     readonly label: string;
     readonly database: { readonly 'repo-key': number };
-    /** The backups that hold its unchanged files. */
-    readonly reference: readonly string[] | null;
+    /** The backup on which it builds. */
+    readonly prior: string | null;
     /** `delta` is the size of the files in its own folder, without the manifests. */
     readonly info: { readonly repository: { readonly delta: number } };
   }[];
@@ -27,8 +27,9 @@ export async function findLostFiles(
   labels: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
   const [stanza] = parseJson<readonly Stanza[]>(info);
+  const wanted = new Set(labels);
   const backups = (stanza?.backup ?? []).filter(
-    ({ label, database }) => database['repo-key'] === repo && labels.includes(label),
+    ({ label, database }) => database['repo-key'] === repo && wanted.has(label),
   );
   const lost = new Map<string, string>();
   const waiting = backups.values();
@@ -44,19 +45,28 @@ export async function findLostFiles(
     }
   };
   await Promise.all(Array.from({ length: parallelListings }, examine));
-  const needs = backups.flatMap(({ label, reference }) => {
-    const needed = reference?.find((one) => lost.has(one) || !labels.includes(one));
-    return needed === undefined ? [] : [[label, `needs the lost files of ${needed}`] as const];
-  });
+  // The catalogue has the oldest first.
+  const missing = new Map<string, string>();
+  for (const { label, prior } of backups) {
+    const needed =
+      prior === null
+        ? undefined
+        : (missing.get(prior) ?? (lost.has(prior) || !wanted.has(prior) ? prior : undefined));
+    if (needed !== undefined) missing.set(label, needed);
+  }
+  const needs = [...missing].map(([label, needed]) => [label, `needs the lost files of ${needed}`] as const);
   return new Map([...needs, ...lost]);
 }
 
 /** What the newest backup of some repository lacks, or null. An incremental backup would build on that backup. */
 export async function findBrokenChain(repository: Repository): Promise<string | null> {
-  const info = await repository.run('--output=json', 'info');
+  const info = await repository.info();
   const backups = parseJson<readonly Stanza[]>(info)[0]?.backup ?? [];
-  for (const [repo, { label, reference }] of new Map(backups.map((one) => [one.database['repo-key'], one]))) {
-    const problem = (await findLostFiles(repository, info, repo, [...(reference ?? []), label])).get(label);
+  const priors = new Map(backups.map(({ label, prior }) => [label, prior]));
+  for (const [repo, { label }] of new Map(backups.map((one) => [one.database['repo-key'], one]))) {
+    const chain: string[] = [];
+    for (let one: string | null = label; one !== null; one = priors.get(one) ?? null) chain.push(one);
+    const problem = (await findLostFiles(repository, info, repo, chain)).get(label);
     if (problem !== undefined) return `${label}: ${problem}`;
   }
   return null;

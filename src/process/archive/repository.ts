@@ -80,8 +80,18 @@ export class Repository {
     systemIdentifier: string | null,
     onlyRepo: number | null = null,
   ): Promise<readonly StoredBackup[]> {
-    const options = `--output=json${onlyRepo === null ? '' : ` --repo=${onlyRepo}`}`;
-    return parseCatalogue(await this.run(options, 'info'), systemIdentifier);
+    return parseCatalogue(await this.info(onlyRepo === null ? '' : `--repo=${onlyRepo}`), systemIdentifier);
+  }
+
+  /** The JSON of `info`, without the lists of earlier backups. Those grow with the square of the backups in a set. */
+  async info(options = ''): Promise<string> {
+    let [kept, rest] = ['', ''];
+    await this.run(`--output=json ${options}`, 'info', '', (text) => {
+      const next = (rest + text).replace(/"reference":\[[^\]]*\]/g, '"reference":null');
+      const end = next.lastIndexOf('}') + 1;
+      [kept, rest] = [kept + next.slice(0, end), next.slice(end)];
+    });
+    return kept + rest;
   }
 
   /** When each WAL file was archived, by its name. `folder` is the first 16 digits of segments, or '' for history files. */

@@ -29,7 +29,7 @@ export async function refuseUselessRepository(
   const history = await sourceHistory(source);
   if (newest.systemIdentifier !== history.systemIdentifier) {
     // After stanza-upgrade the catalogue names this cluster. Another cluster's repository is an error of the command.
-    const catalogue = await repository.run('--output=json', 'info').catch(() => '');
+    const catalogue = await repository.info().catch(() => '');
     if (!catalogue.includes(`"system-id":${history.systemIdentifier},`)) return;
     throw new NoUsableBackup("clone_command's repository has no backup of this version of PostgreSQL yet");
   }

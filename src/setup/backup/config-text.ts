@@ -132,7 +132,7 @@ export function originOf(text: string | null): Origin {
   if (text === null || text.split('\n').every((line) => packageLine.test(line))) return 'unused';
   const content = parseConfig(text);
   const written = formatConfig(content);
-  if (!text.startsWith(head)) {
+  if (!linesIn(text).some((line) => line.text === head)) {
     const isOfGuide =
       content.storage.size === 0 && content.own.length === 1 && `${head}\n${text}` === written;
     return isOfGuide && content.own[0]?.text === 'start-fast=y' ? 'ours' : 'edited';

@@ -19,6 +19,7 @@ import {
 } from './config-text.js';
 import type { NodeFacts } from './nodes.js';
 import {
+  firstSoundBlocks,
   isPlaceOption,
   isPortable,
   type Line,
@@ -180,7 +181,10 @@ function ownLinesOf({ place, config, nodes, release }: Situation): readonly Line
   const [theirs] = (nodes ?? [])
     .filter((node) => isSetUp(node, place.repository))
     .flatMap((node) => finalContent(wholeText(node.config)) ?? []);
-  return withFurther(file?.own.filter(isChosen) ?? [], theirs?.own.filter(isPortable) ?? recommended);
+  const taken = theirs?.own.filter(isPortable) ?? recommended;
+  refuseUnsupported(optionsOf(taken.map(({ text }) => text).join('\n')), release);
+  const isSound = ({ name }: Line): boolean => name !== 'repo1-block' || release >= firstSoundBlocks;
+  return withFurther(file?.own.filter(isChosen) ?? [], taken.filter(isSound));
 }
 
 function leftOutNotes({ place, config, nodes }: Situation, text: string): readonly string[] {

@@ -38,7 +38,7 @@ export const isPortable = ({ section, text }: Line): boolean =>
 /** The first release 2.N of pgBackRest that can read what each option writes. */
 export const firstReleaseWith = { 'repo1-bundle': 39, 'repo1-block': 46 } as const;
 /** Its authors advise against block increments before 2.52.1. */
-const firstSoundBlocks = 53;
+export const firstSoundBlocks = 53;
 const maxProcesses = 8;
 
 /** What pgBackRest's guide recommends for a new repository. A backup gets a quarter of the cores. */

@@ -15,7 +15,7 @@ export async function repositoryNotes({
   const repository = new Repository(`pgbackrest --stanza=${stanza}`, dataDirectory, { environment });
   const backupCommand = settingsOfServer(dataDirectory).get('pg_keeper.backup_command') ?? '';
   try {
-    return repositoryAdvice(await repository.run('--output=json', 'info'), backupCommand)
+    return repositoryAdvice(await repository.info(), backupCommand)
       .filter(({ awaitsBackup }) => !awaitsBackup)
       .map(adviceText);
   } catch (error) {

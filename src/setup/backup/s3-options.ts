@@ -1,5 +1,6 @@
 /** Turns the flags for S3 and the secrets file into options of pgBackRest. No message repeats a value of that file. Pure. */
 import { resolve } from 'node:path';
+import { hasComment, isQuoted, passphraseFault } from '../../process/archive/passphrase.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { type Options, passphraseOption } from './config-text.js';
 
@@ -22,8 +23,6 @@ export const s3Flags = [
   { key: 's3UriStyle', flag: '--s3-uri-style', option: 'repo1-s3-uri-style' },
   { key: 's3CaFile', flag: '--s3-ca-file', option: 'repo1-storage-ca-file' },
 ] as const;
-
-export const passphraseVariable = 'PGBACKREST_REPO1_CIPHER_PASS';
 
 const cipher = 'aes-256-cbc';
 
@@ -48,21 +47,6 @@ export function normalEndpoint(given: string): string | null {
   if (host === undefined || Number(port) < 1 || Number(port) > 65_535) return null;
   const isPlain = scheme === 'http://';
   return `${isPlain ? scheme : ''}${host}${port === undefined || (port === '443' && !isPlain) ? '' : `:${port}`}`;
-}
-
-const isQuoted = (value: string): boolean => /^(["'“„‘]).*["'”“’]$/.test(value);
-const hasComment = (value: string): boolean => /\s[#;]/.test(value);
-
-/** Why that is probably not the passphrase that the user keeps, or null. */
-export function passphraseFault(passphrase = ''): string | null {
-  const cause =
-    (hasComment(passphrase) && 'has a comment, which pgBackRest takes as part of the passphrase') ||
-    (isQuoted(passphrase) && 'has quotes, which pgBackRest takes as part of the passphrase') ||
-    (/^\s|\s$/.test(passphrase) &&
-      'begins or ends with a space or a line break, which pgBackRest takes as part of the passphrase') ||
-    (/^(<?passphrase>?|\.\.\.)$/i.test(passphrase) && "is the manual's placeholder") ||
-    (/^\$(\{\w+\}|\(.*\))$/.test(passphrase) && 'is written for a shell, and no shell reads it');
-  return cause || null;
 }
 
 /** Only for a new repository: an existing one may have been encrypted with such a passphrase. */

@@ -7,7 +7,7 @@ import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import { RenderedChart, whyNoHelm } from '../../support/kubernetes-chart.js';
 import { succeeds } from '../../support/loopback-cluster.js';
-import { pgBackRestRelease, whyNoPgBackRest } from '../../support/pgbackrest.js';
+import { whyNoPgBackRest } from '../../support/pgbackrest.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import type { RunNode } from '../../support/run-node.js';
 
@@ -19,7 +19,7 @@ describe('the backups of the chart', { concurrency: false, skip: whyNoHelm() || 
   before(async () => {
     // The timeout would end pgBackRest's session, and the rule would refuse its usual login.
     rendered = new RenderedChart(`
-      backup: {enabled: true, existingClaim: backups, every: 52w, fullEvery: 52w, options: {repo1-block: ${pgBackRestRelease() >= 46}}}
+      backup: {enabled: true, existingClaim: backups, every: 52w, fullEvery: 52w}
       settings: {idle_session_timeout: 700ms}
       hba: [local all all scram-sha-256]`);
     await cluster.prepare(() => ({
@@ -77,12 +77,30 @@ describe('the backups of the chart', { concurrency: false, skip: whyNoHelm() || 
     assert.ok(existsSync(join(repository, 'backup/first', labels('first')[0] ?? '', 'bundle')));
   });
 
-  cluster.step('a new stanza gets its backup at once, although none is due', async () => {
+  async function replacePods(stanza: string, passphrase?: string): Promise<void> {
     for (const node of cluster.nodes.toReversed()) {
       await node.stop();
-      start(node, 'second');
+      start(node, stanza, passphrase);
       await cluster.inService();
     }
+  }
+
+  const untilStatus = (pattern: RegExp): Promise<unknown> =>
+    until(
+      `status has ${pattern}`,
+      async () => pattern.test((await cluster.command(await master(), 'status')).out.replaceAll(/\s+/g, ' ')),
+      60_000,
+      1000,
+    );
+
+  cluster.step('no stanza is created with a line break in the passphrase', async () => {
+    await replacePods('second', 'in the safe\n');
+    await untilStatus(/the stanza was not created: PGBACKREST_REPO1_CIPHER_PASS begins or ends with/);
+    assert.ok(!existsSync(join(repository, 'backup/second')));
+  });
+
+  cluster.step('a new stanza gets its backup at once, although none is due', async () => {
+    await replacePods('second');
     await until('the new stanza has a backup', () => labels('second').length > 0, 60_000, 500);
   });
 
@@ -91,9 +109,7 @@ describe('the backups of the chart', { concurrency: false, skip: whyNoHelm() || 
     await succeeds(cluster.command(node, 'backup', 'now'));
     chmodSync(join(repository, 'backup/second'), 0o500);
     assert.match((await cluster.command(node, 'backup', 'now')).err, /the backup failed/);
-    await until('status shows it', async () =>
-      /the last backup failed:.*Permission\s+denied/s.test((await cluster.command(node, 'status')).out),
-    );
+    await untilStatus(/the last backup failed:.*Permission denied/);
     chmodSync(join(repository, 'backup/second'), 0o750);
   });
 });

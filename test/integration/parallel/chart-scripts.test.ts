@@ -11,6 +11,7 @@ import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, program } from '../../support/command-line.js';
 import { RenderedChart, whyNoHelm } from '../../support/kubernetes-chart.js';
+import { succeeds } from '../../support/loopback-cluster.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import { installation } from '../../support/setup-host.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -121,6 +122,18 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() }, 
   cluster.step('while the Secret and the role differ, the hook refuses only a removal', async () => {
     assert.match(await hook({ PGPASSWORD: 'another' }), /^0 /);
     assert.match(await hook({ PGPASSWORD: 'another', ...service(3, 2) }), /^1 .*the same password/s);
+  });
+
+  cluster.step('the hook refuses an empty backup_command that would end the backups', async () => {
+    const set = (...args: string[]) => succeeds(cluster.command(cluster.nodes[0], 'set', ...args));
+    await set('pg_keeper.backup_command=');
+    assert.equal(await hook(), '0 ');
+    assert.match(
+      await hook({ TAKES_BACKUPS: 'true' }),
+      /^1 .*pgkeeper set --reset pg_keeper.backup_command/s,
+    );
+    await set('--reset', 'pg_keeper.backup_command');
+    assert.equal(await hook({ TAKES_BACKUPS: 'true' }), '0 ');
   });
 
   cluster.step('HAProxy listens on IPv4 and IPv6, and takes nodes with IPv6 addresses', async (context) => {

@@ -27,12 +27,9 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
         .file('pgbackrest.conf')
         .match(/^(compress|repo1-b).*/gm)
         ?.join();
-    assert.equal(options(backup), 'compress-type=zst,repo1-block=y,repo1-bundle=y');
+    assert.equal(options(backup), 'compress-type=zst,repo1-bundle=y');
     assert.equal(options(backup, '--is-upgrade'), 'compress-type=lz4');
-    assert.equal(
-      options('backup: {options: {repo1-block: n, compress-type: null}}'),
-      'repo1-block=n,repo1-bundle=y',
-    );
+    assert.equal(options('backup: {options: {repo1-bundle: n, compress-type: null}}'), 'repo1-bundle=n');
   });
 
   test('only a new release without a retention keeps 14 days', () => {

@@ -105,7 +105,9 @@ test('a new repository gets the options that its pgBackRest can use, and one in 
   const early = planFile(situationOf(null, { nodes: null, state: used })).text;
   for (const text of [guideFile, null, early])
     assert.equal(ownOf(text, { nodes, state: used }), 'start-fast=y');
-  const withBlocks = [nodeOf('n1', planFile(situationOf(null)).text)];
+  const withBlocks = [nodeOf('n1', `# mine\n${planFile(situationOf(null)).text}`)];
+  assert.equal(originOf(withBlocks[0]?.config.text ?? ''), 'ours');
+  assert.doesNotMatch(ownOf(null, { nodes: withBlocks, release: 50 }), /block/);
   assert.throws(
     () => ownOf(null, { nodes: withBlocks, release: 45 }),
     /repo1-block=y, which pgBackRest 2.45/,

@@ -87,6 +87,15 @@ if ! nodes=$(query 'select name from pgkeeper.node_info order by name desc'); th
   nodes=${deployed[*]}
 fi
 
+# An empty value would override the chart's command. Before release 0.10.0, the chart took backups all the same.
+if [ "$TAKES_BACKUPS" = true ] && [ "$FORCE" != true ] &&
+  file=$(query "select sourcefile from pg_file_settings where name = 'pg_keeper.backup_command' and btrim(setting) = '' and applied") &&
+  [ -n "$file" ]; then
+  fix='pgkeeper set --reset pg_keeper.backup_command'
+  [[ $file != *.auto.conf ]] || fix="psql -c 'alter system reset pg_keeper.backup_command' -c 'select pg_reload_conf()', in every pod"
+  refuse "pg_keeper.backup_command is empty in $file, which would turn the backups off. Run $fix. To go on without backups, add $override."
+fi
+
 kept=()
 surplus=()
 for node in $nodes; do

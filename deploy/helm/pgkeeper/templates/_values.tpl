@@ -66,13 +66,14 @@ backups into days. Charts before 0.8.0 kept two full backups. It runs once, beca
     {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
   {{- end }}
 {{- end }}
-{{- /* Likewise, only a new release gets the options that pgBackRest recommends. An upgraded one keeps what it has. */}}
+{{- /* Likewise, only a new release gets the options that pgBackRest recommends. An upgraded one keeps what it has.
+repo1-block is left out, because the chart cannot know whether the image's pgBackRest has it. */}}
 {{- if not (hasKey .Values.backup "hasRetention") }}
-  {{- $lines := "compress-type=zst\nrepo1-bundle=y\nrepo1-block=y" }}
+  {{- $lines := "compress-type=zst\nrepo1-bundle=y" }}
   {{- if .Release.IsUpgrade }}
     {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "compress-type=lz4" }}
   {{- end }}
-  {{- range regexFindAll "(?m)^(compress-type|repo1-bundle|repo1-block)=.*$" $lines -1 }}
+  {{- range regexFindAll "(?m)^(compress-type|repo1-bundle)=.*$" $lines -1 }}
     {{- $line := splitList "=" . }}
     {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
   {{- end }}

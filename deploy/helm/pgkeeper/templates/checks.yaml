@@ -69,8 +69,8 @@
 {{- end }}
 {{- end }}
 {{- if .Values.backup.enabled }}
-{{- if regexMatch "^v?0[.][4-6]([.][0-9]+)?($|[-_@])" (.Values.image.tag | default "") }}
-{{- fail "backup.enabled needs an image of pgkeeper 0.7.0 or later. Change image.tag." }}
+{{- if include "pgkeeper.isImageBefore010" . }}
+{{- fail "backup.enabled needs an image of pgkeeper 0.10.0 or later. Change image.tag." }}
 {{- end }}
 {{- $seconds := dict "s" 1 "m" 60 "h" 3600 "d" 86400 "w" 604800 }}
 {{- range $name, $value := pick .Values.backup "every" "fullEvery" }}

@@ -39,6 +39,7 @@ spec:
             - {name: FORCE, value: {{ and $isUpgrade (eq (include "pgkeeper.isForced" $) "true") | quote }}}
             - {name: REPLACES_ALL, value: {{ and $isUpgrade $before.replacesAll | quote }}}
             - {name: STOPPED, value: {{ ternary $before.stopped list $isUpgrade | join " " | quote }}}
+            - {name: TAKES_BACKUPS, value: {{ and $isUpgrade $.Values.backup.enabled | default false | quote }}}
             - {name: RESTORE_PROBLEM, value: {{ include "pgkeeper.restoreProblem" $ | quote }}}
             {{- include "pgkeeper.login" $ | nindent 12 }}
           resources: {{ include "pgkeeper.smallResources" (list $ $.Values.hook.resources (dict "cpu" "10m" "memory" "64Mi") (dict "cpu" "500m" "memory" "256Mi")) }}

@@ -108,7 +108,8 @@ spec:
                 archive_mode=on
                 archive_command=pgbackrest archive-push %p
                 {{- /* No client rule can shut this login out. A variable that is meant for the user's psql must not change it. */}}
-                pg_keeper.backup_command=unset PGSERVICE; export PGPASSFILE=/tmp/pgkeeper/pgpass PGBACKREST_PG1_USER=pgkeeper; pgbackrest stanza-create && pgbackrest --type=%v backup
+                pg_keeper.backup_command=unset PGSERVICE; export PGPASSFILE=/tmp/pgkeeper/pgpass PGBACKREST_PG1_USER=pgkeeper; pgbackrest --type=%v backup
+                pg_keeper.backup_creates_stanza=on
                 {{- end }}
             {{- if not .Values.createCluster }}
             - {name: PGKEEPER_NO_CREATE, value: '1'}

@@ -18,6 +18,7 @@ import { defaultSegmentBytes, segmentBytes } from '../../../process/disk/free-sp
 import { readFileOrEmpty } from '../../../process/read-file-or-empty.js';
 import { environmentBeside, settingsOfServer } from '../../../process/start-configuration.js';
 import { printStderr } from '../../../terminal/output.js';
+import type { Show } from '../../../terminal/progress.js';
 import { findLastCommit } from './last-commit.js';
 import { periodsOf, problemOf, type RestorablePeriod, type Stored, timelineSpans } from './restorable.js';
 
@@ -41,15 +42,15 @@ export async function readCatalogue(
   dataDirectory: string,
   configFile: string,
   knownTimeline: () => Promise<KnownTimeline>,
+  show: Show,
 ): Promise<Catalogue | null> {
   const settings = settingsOfServer(dataDirectory);
   const call = pgBackRestCallOf(settings.get('archive_command') ?? '');
   if (call === null) return null;
   const repository = new Repository(call, dataDirectory, { environment: environmentBeside(configFile) });
+  show('reading the catalogue');
   const slow = setTimeout(() => printStderr(slowNote), slowMs);
-  const info = await repository
-    .run(`--output=json --io-timeout=${slowMs / 1000}`, 'info')
-    .finally(() => clearTimeout(slow));
+  const info = await repository.info(`--io-timeout=${slowMs / 1000}`).finally(() => clearTimeout(slow));
   const all = parseCatalogue(info, readIdentity(dataDirectory).systemIdentifier ?? '');
   const repositories = repositoryAdvice(info, settings.get('pg_keeper.backup_command') ?? '');
   if (all.length === 0) return { backups: [], periods: [], otherTimelines: [], repositories, notes: [] };
@@ -68,9 +69,12 @@ export async function readCatalogue(
     const labels = own.map(({ label }) => label);
     const onUnreadable = (text: string): void => void notes.add(text);
     const source = { repository, repo, dataDirectory, segmentBytes: bytes, onUnreadable };
+    show(`listing the files of ${labels.length} backups`);
+    const lostFiles = await findLostFiles(repository, info, repo, labels);
+    show('listing the WAL archive');
     const stored: Stored = {
       backups: own,
-      lostFiles: await findLostFiles(repository, info, repo, labels),
+      lostFiles,
       segments: new Set([...(await repository.walFiles(place)).keys()].filter(({ length }) => length === 24)),
       segmentBytes: bytes,
       lastCommit: (segments, limit) => findLastCommit(source, segments, limit),

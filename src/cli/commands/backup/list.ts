@@ -18,6 +18,7 @@ import { workerLogin } from '../../../process/worker-login.js';
 import { masterConninfo } from '../../../setup/restore-copy/master.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { formatBytes, print, printJson, printStderr, tableLines } from '../../../terminal/output.js';
+import { withProgress } from '../../../terminal/progress.js';
 import { ageText } from '../../../text/duration.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 import { type Catalogue, readCatalogue } from './catalogue.js';
@@ -30,7 +31,9 @@ export async function runBackupList(options: BackupOptions): Promise<ExitCode> {
   const directory = given === undefined ? await localDirectory(conninfoOf(options)) : resolve(given);
   const { path, configFile } = readGivenDirectory(directory);
   const login = given === undefined ? conninfoOf(options) : undefined;
-  const catalogue = await readCatalogue(path, configFile, () => knownTimeline(path, login));
+  const catalogue = await withProgress((show) =>
+    readCatalogue(path, configFile, () => knownTimeline(path, login), show),
+  );
   const tests = await withSession(login ?? workerLogin(path), ({ client }) =>
     readLatestTests(client).catch((error: unknown) => {
       throw new Error(unavailableBy(error, 'pgkeeper.restore_tests').message);

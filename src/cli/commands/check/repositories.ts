@@ -1,6 +1,7 @@
 /** Asks pgBackRest on this host whether each of its repositories can be read and has a backup. With another tool, it says what is off. */
 import { about, adviceAbout, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { configuredArchive } from '../../../process/archive/archive-command.js';
+import { passphraseFault, passphraseVariable } from '../../../process/archive/passphrase.js';
 import { pgBackRestCallOf } from '../../../process/archive/pgbackrest-call.js';
 import { Repository } from '../../../process/archive/repository.js';
 import {
@@ -12,7 +13,6 @@ import { readDataDirectory } from '../../../process/data-directory.js';
 import { postmasterEnvironment } from '../../../process/postmaster.js';
 import { readableHostConfig, wholeText } from '../../../setup/backup/config-file.js';
 import { optionsOf, passphraseOption } from '../../../setup/backup/config-text.js';
-import { passphraseFault, passphraseVariable } from '../../../setup/backup/s3-options.js';
 import { ownerFor } from '../../../setup/host/owner.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 
@@ -43,7 +43,7 @@ export async function repositoryFindings(
     }
     const environment = await postmasterEnvironment(dataDirectory);
     const repository = new Repository(call, dataDirectory, { environment, signal });
-    return repositoryAdvice(await repository.run('--output=json', 'info'), backupCommand)
+    return repositoryAdvice(await repository.info(), backupCommand)
       .filter(({ awaitsBackup }) => !(awaitsBackup && isKnown))
       .map(({ text, fix }) => warning(text, fix))
       .concat(passphraseFindings(node, dataDirectory, environment));

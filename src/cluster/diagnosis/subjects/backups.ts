@@ -95,7 +95,7 @@ function overdueFix(newest: BackupReport, ofMaster: BackupReport | null | undefi
   if (ofMaster?.isScheduled !== true)
     return 'the master needs pg_keeper.backup_command, and a running worker of release 0.7.0 or newer';
   if (ofMaster.runningSince === null) return seeRuns;
-  return `one has been running since ${backupTimeText(ofMaster.runningSince)}. If it hangs, end it with pgkeeper set pg_keeper.backup_command='', and set the command again`;
+  return `one has been running since ${backupTimeText(ofMaster.runningSince)}. If it hangs, end it with pgkeeper set pg_keeper.backup_command='', and set the command again, or in the Helm chart --reset it`;
 }
 
 function notSetUp(): Finding {

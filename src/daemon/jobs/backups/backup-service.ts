@@ -25,14 +25,14 @@ import { maskedMessageOf } from '../../../text/error-text.js';
 import type { Worker } from '../../../worker/worker.js';
 import type { Next, WithSession } from '../scheduler.js';
 import type { Situation } from '../situation.js';
-import { ChainCheck } from './chain-check.js';
+import { BackupPreparation } from './preparation.js';
 import { dueBackup } from './schedule.js';
 
 const refreshMs = 60_000;
 const upgradeRefreshMs = 3000;
 const rereadMs = 3000;
 const checkpointPollMs = 2000;
-const chainPollMs = 500;
+const preparationPollMs = 500;
 const afterErrorMs = 10_000;
 
 export interface BackupServiceOptions {
@@ -55,7 +55,7 @@ async function readHistory(client: pg.Client): Promise<History> {
 
 export class BackupService {
   readonly #options: BackupServiceOptions;
-  readonly #chainCheck: ChainCheck;
+  readonly #preparation: BackupPreparation;
   /** Undefined until the run of an earlier worker has been looked for. */
   #process: BackupProcess | null | undefined;
   #history: History | null = null;
@@ -68,7 +68,7 @@ export class BackupService {
 
   constructor(options: BackupServiceOptions) {
     this.#options = options;
-    this.#chainCheck = new ChainCheck(options.dataDirectory);
+    this.#preparation = new BackupPreparation(options.dataDirectory);
     this.#triedCommand = options.settings().backupCommand;
   }
 
@@ -163,8 +163,12 @@ export class BackupService {
       this.#requestCheckpoint();
       return checkpointPollMs;
     }
-    const chain = type === 'incr' ? await this.#chainCheck.poll(client) : { problem: null };
-    if (chain === null) return chainPollMs;
+    const needs = {
+      chain: type === 'incr',
+      stanza: type !== null && this.#options.settings().backupCreatesStanza,
+    };
+    const chain = await this.#preparation.poll(client, needs);
+    if (chain === null) return preparationPollMs;
     if (chain.problem !== null)
       this.#options.logger.info(`the next backup is full, because of ${chain.problem}`);
     if (type !== null) {
