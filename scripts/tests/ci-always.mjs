@@ -26,7 +26,7 @@ export const alwaysInCi = [
 
 /** These also run on the newest version of PostgreSQL. */
 export const alwaysOnNewest = [
-  ...inFolder('integration/servers', 'assumptions gate poll version-facts vote-sessions'),
   // That version comes with the newest pgBackRest.
   ...inFolder('integration/parallel', 'restore-damage'),
+  ...inFolder('integration/servers', 'assumptions gate poll version-facts vote-sessions'),
 ];

@@ -8,7 +8,7 @@ import { onMajor, runsBeyondMainPart } from './plan.mjs';
 import { currentMajor, newestMajor } from './versions.mjs';
 
 /** Of CI's 35 minutes, `npm test` has 10. Fetching programs and second tries have the rest. */
-export const budgetSeconds = 19 * 60;
+export const budgetSeconds = 21 * 60;
 /** Changes may take this share of the time that the fixed files leave, so that the others still get their turn. */
 const maxShareOfChanges = 0.7;
 

@@ -228,7 +228,7 @@ describe('backup setup', { concurrency: false, skip: whyNoPgBackRest() }, () => 
       write(
         fileOf(host),
         textOf(host)
-          .replace(/^#.*\n/, '')
+          .replaceAll(/^(#|compress|repo1-b|process).*\n/gm, '')
           .replace(/(repo1-retention.*\n)+/, 'repo1-retention-full=2\n'),
       );
     await replace(n3);

@@ -127,13 +127,13 @@ describe('the scripts of the chart', { concurrency: false, skip: whyNoHelm() }, 
   cluster.step('the hook refuses an empty backup_command that would end the backups', async () => {
     const set = (...args: string[]) => succeeds(cluster.command(cluster.nodes[0], 'set', ...args));
     await set('pg_keeper.backup_command=');
-    assert.equal(await hook(), '0 ');
+    assert.equal(await hook({ PGPASSWORD: 'a secret' }), '0 ');
     assert.match(
-      await hook({ TAKES_BACKUPS: 'true' }),
+      await hook({ PGPASSWORD: 'a secret', TAKES_BACKUPS: 'true' }),
       /^1 .*pgkeeper set --reset pg_keeper.backup_command/s,
     );
     await set('--reset', 'pg_keeper.backup_command');
-    assert.equal(await hook({ TAKES_BACKUPS: 'true' }), '0 ');
+    assert.equal(await hook({ PGPASSWORD: 'a secret', TAKES_BACKUPS: 'true' }), '0 ');
   });
 
   cluster.step('HAProxy listens on IPv4 and IPv6, and takes nodes with IPv6 addresses', async (context) => {

@@ -236,7 +236,7 @@ describe('one command for each host', { concurrency: false, skip: whyNoPgBackRes
     const cases: readonly (readonly [string, RegExp])[] = [
       [usual.replace(repository, ofRoot), /has none of its files.*--node-only/s],
       [usual.replace(repository, 'relative'), /names no valid repository/],
-      [usual.replace('start-fast=y', 'cmd=/bin/false'), /are your own.*Copy /s],
+      [usual.replace('start-fast=y', 'cmd=/bin/false'), /in your own way.*Copy /s],
       [packageFile, /n1 has no file of pgkeeper backup setup/],
     ];
     for (const [text, pattern] of cases) {

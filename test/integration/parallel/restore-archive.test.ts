@@ -150,7 +150,7 @@ describe('a restore and its archive', { concurrency: false, skip: whyNoPgBackRes
 
   cluster.step("a restored backup at a replica's address is not taken for a take-over", async () => {
     await n1.query(`set pg_keeper.edit_node_info = on;
-      insert into pgkeeper.replica_info (name, conninfo) values ('far', '${restoredConninfo}')`);
+      insert into pgkeeper.replica_info (name, conninfo) values ('far', $$${restoredConninfo}$$)`);
     await n1.switchOff();
     await n1.boot();
     const epochs = await Promise.all(

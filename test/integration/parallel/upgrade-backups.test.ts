@@ -8,6 +8,7 @@ import { retentionName } from '../../../src/process/archive/records.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
+import { shortUpkeep } from '../../support/command-line.js';
 import { succeeds } from '../../support/loopback-cluster.js';
 import { PgBackRest } from '../../support/pgbackrest.js';
 import { SetupHost } from '../../support/setup-host.js';
@@ -40,6 +41,10 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
       execFileSync('which', ['pgbackrest-13'], { encoding: 'utf8' }).trim(),
       join(files, 'pgbackrest'),
     );
+    for (const host of scene.hosts)
+      host.workerEnvironment = {
+        PGKEEPER_TEST_PERIODS: `${shortUpkeep.PGKEEPER_TEST_PERIODS},archive-comparison=5000`,
+      };
     await scene.begin(
       '--set',
       'archive_mode=on',
