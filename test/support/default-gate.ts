@@ -48,7 +48,10 @@ interface Queryable {
 /** Lets a server commit that no worker has made master, by the steps in the hint of the gate's error. */
 export async function withGateOff(server: Queryable, work: () => Promise<unknown>): Promise<void> {
   const alter = async (clause: string): Promise<void> => {
-    await server.query(`alter system ${clause}`);
+    // A server without the module has no gate, and may not know its setting.
+    await server.query(`alter system ${clause}`).catch((error: { code?: string }) => {
+      if (error.code !== '42704') throw error;
+    });
     await server.query('select pg_reload_conf()');
   };
   await alter('set pg_keeper.gate = off');

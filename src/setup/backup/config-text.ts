@@ -34,7 +34,9 @@ export type Origin = 'unused' | 'ours' | 'edited';
 
 export const defaultRetention = ['repo1-retention-full-type=time', 'repo1-retention-full=14'] as const;
 
-const head = '# Written by pgkeeper backup setup. It keeps the retention, and a file with other edits.';
+/** What follows it differs between releases. */
+const mark = '# Written by pgkeeper backup setup.';
+const head = `${mark} You may change these options, and add others.`;
 const ourSections = ['[global]', `[${stanza}]`];
 const provisionalMark = '# This host was no node yet, so the next run may replace the retention.';
 
@@ -121,7 +123,7 @@ export function parseConfig(text: string): Content {
     socketFolder: options.get('pg1-socket-path') ?? null,
     retention: retentionIn(linesOf(options)),
     own: linesIn(text).filter(
-      (line) => !isPlaceOption(line.name) && ![head, provisionalMark].includes(line.text),
+      (line) => !isPlaceOption(line.name) && !line.text.startsWith(mark) && line.text !== provisionalMark,
     ),
     isProvisional: text.split('\n').includes(provisionalMark),
   };
@@ -132,7 +134,7 @@ export function originOf(text: string | null): Origin {
   if (text === null || text.split('\n').every((line) => packageLine.test(line))) return 'unused';
   const content = parseConfig(text);
   const written = formatConfig(content);
-  if (!linesIn(text).some((line) => line.text === head)) {
+  if (!linesIn(text).some((line) => line.text.startsWith(mark))) {
     const isOfGuide =
       content.storage.size === 0 && content.own.length === 1 && `${head}\n${text}` === written;
     return isOfGuide && content.own[0]?.text === 'start-fast=y' ? 'ours' : 'edited';

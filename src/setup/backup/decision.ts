@@ -25,6 +25,7 @@ import {
   type Line,
   linesIn,
   recommendedLines,
+  refuseRepeated,
   refuseUnsupported,
   withFurther,
 } from './own-options.js';
@@ -146,6 +147,7 @@ export function usedRepository(repository: string): Error {
 
 export function planFile(situation: Situation): FilePlan {
   const { place, config, nodes, storage: options = new Map() } = situation;
+  refuseRepeated(config.path, config.text ?? '');
   const retention = isUsersConfig(config) ? parseConfig(wholeText(config)).retention : retentionOf(situation);
   const notes = [
     // A repository host expires by its own file.
@@ -165,7 +167,7 @@ export function planFile(situation: Situation): FilePlan {
   const given = linesIn(linesOf(new Map([...options].filter(([name]) => !isPlaceOption(name)))).join('\n'));
   const kept = ownLinesOf(situation).filter(({ name }) => !given.some((one) => one.name === name));
   const text = formatConfig({ ...place, storage, retention, own: [...kept, ...given], isProvisional });
-  refuseUnsupported(optionsOf(text), situation.release);
+  refuseUnsupported(optionsOf(text), situation.release, `Or remove that line from ${config.path}.`);
   // The user's lines stay where they are, as long as nothing else changes.
   const isSame = config.text?.startsWith('#') === true && formatConfig(parseConfig(config.text)) === text;
   return { text: isSame ? null : text, retention, notes: [...notes, ...leftOutNotes(situation, text)] };

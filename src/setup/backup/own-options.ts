@@ -28,9 +28,12 @@ export const isPlaceOption = (name: string | null): boolean =>
     name ?? '',
   );
 
-/** Another host's file is written by its server's user. So only these pass, which name no path and no program. */
+/**
+ * Another host's file is written by its server's user. So only these pass, which name no path and no program.
+ * archive-async is left out, because it needs its spool-path on this host.
+ */
 const portableLine =
-  /^(compress-(type|level|level-network)|repo1-(bundle|block|hardlink|symlink)[a-z-]*|process-max|priority|start-fast|archive-(async|check|copy|timeout|missing-retry|(push|get)-queue-max)|log-level-[a-z]+|log-timestamp|buffer-size|(io|db|protocol)-timeout|delta|resume|checksum-page|expire-auto)\s*=\s*[\w.-]+$/;
+  /^(compress-(type|level|level-network)|repo1-(bundle|block|hardlink|symlink)[a-z-]*|process-max|priority|start-fast|archive-(check|copy|timeout|missing-retry|(push|get)-queue-max)|log-level-[a-z]+|log-timestamp|buffer-size|(io|db|protocol)-timeout|delta|resume|checksum-page|expire-auto)\s*=\s*[\w.-]+$/;
 
 export const isPortable = ({ section, text }: Line): boolean =>
   /^\[(global|main)(:[a-z-]+)?\]$/.test(section) && portableLine.test(text);
@@ -61,13 +64,35 @@ export function withFurther(lines: readonly Line[], further: readonly Line[]): r
   return [...lines, ...further.filter(isNew)];
 }
 
-export function refuseUnsupported(options: ReadonlyMap<string, string>, release: number): void {
+/** `fix` is another way out than a newer release. */
+export function refuseUnsupported(
+  options: ReadonlyMap<string, string>,
+  release: number,
+  ...fix: readonly string[]
+): void {
   for (const [name, needed] of Object.entries(firstReleaseWith))
     if (options.get(name) === 'y' && release < needed)
       throw refused(
-        `the backups are written with ${name}=y, which pgBackRest 2.${release} on this host cannot read; nothing was changed`,
+        `the repository uses ${name}=y, which pgBackRest 2.${release} on this host lacks; nothing was changed`,
         [
-          `Install pgBackRest 2.${needed} or newer, for example from the PostgreSQL project's package repository. All hosts should have the same release.`,
+          `Install pgBackRest 2.${firstSoundBlocks} or newer, for example from the PostgreSQL project's package repository. All hosts should have the same release.`,
+          ...fix,
         ],
       );
+}
+
+/** These take a list, with one line for each value. */
+const listOption = /(-map|-tag|-option|include|exclude|annotation|tls-server-auth)$/;
+
+/** Some commands of pgBackRest would not notice it, and archive-push would fail. */
+export function refuseRepeated(path: string, text: string): void {
+  const seen = new Set<string>();
+  for (const { section, name } of linesIn(text)) {
+    if (name === null || listOption.test(name)) continue;
+    if (seen.has(section + name))
+      throw refused(`${path} has ${name} twice in one section, so pgBackRest archives nothing with it`, [
+        'Remove one of the two lines. Then run this command again.',
+      ]);
+    seen.add(section + name);
+  }
 }

@@ -121,7 +121,7 @@ async function restoreFiles(
   const variables = variablesOf(copy, request.timeline ?? archive.timeline);
   const given = { ...request, ...source, targetTime: targetTime.text, variables };
   const command = { ...given, command: await chooser.prepare(given, request.tool.kind === 'pgbackrest') };
-  const of = chooser.label === null ? '' : ` of ${chooser.label}`;
+  const of = chooser.label === null ? '' : ` for the backup ${chooser.label}`;
   printStderr(`running ${source.title}${of}; the node has ${formatBytes(space.expectedBytes)}`);
   const onProgress = (text: string): void =>
     void bytesAt(copy.folder).then(

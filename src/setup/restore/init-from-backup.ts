@@ -289,9 +289,10 @@ export function reportRestore({ restored, notes, on, off, warnings }: Readonly<R
   for (const warning of warnings) printStderr(`warning: ${warning}`);
   for (const note of notes) printStderr(`note: ${note}`);
   if (on.length > 0) printStderr(`These settings are on: ${on.join(', ')}.`);
+  const hasCommands = off.some(({ command }) => command !== null);
   if (off.length > 0)
     printStderr(
-      '\nThese are off, so that nothing reaches the old cluster. Once the worker runs, each command turns one on:',
+      `\nThese are off, so that nothing reaches the old cluster${hasCommands ? '. Once the worker runs, each command turns one on' : ''}:`,
     );
   for (const line of off.flatMap(turnedOffLines)) printStderr(line);
 }

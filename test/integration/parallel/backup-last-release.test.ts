@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { archiveCommand } from '../../../src/setup/backup/settings.js';
 import { ownerFor } from '../../../src/setup/host/owner.js';
 import { until } from '../../../src/testbed/until.js';
 import {
@@ -108,10 +109,25 @@ describe('a repository of 0.9.0', {
     assert.doesNotMatch(out, /in the safe/);
   });
 
+  cluster.step('check and backup list say what a script in archive_command turns off', async () => {
+    const set = (...args: string[]) => succeeds(n1.run(['set', ...args, ...logins(n1)]));
+    const says = async (...args: string[]) =>
+      (await n1.run([...args, ...logins(n1)])).out.replaceAll(/\s+/g, ' ');
+    await set(`archive_command=sh -c '${archiveCommand}'`);
+    assert.match(await says('check'), /WARNING n1: pgkeeper finds no call of pgBackRest .* filling gaps/);
+    assert.match(await says('backup', 'list'), /These protections are off: .* filling gaps/);
+    const script = join(folder, 'push.sh');
+    writeFileSync(script, `exec ${archiveCommand.replace('%p', '"$1"')}`);
+    await set(`archive_command=sh ${script} %p`);
+    assert.match(await says('check'), /WARNING n1: pgBackRest refuses to take a backup/);
+    await set('--reset', 'archive_command');
+  });
+
   cluster.step('a host joins from the backup, and archives as the master does', async () => {
     const { err } = await succeeds(cluster.join(n2, '-D', etc(n2), ...secrets()));
     assert.match(err, /with clone_command/);
-    assert.equal(textOf(n2).split('[main]')[0], textOf(n1).split('[main]')[0]);
+    const shared = (host: SetupHost) => textOf(host).split(/\[\w+\]/)[1];
+    assert.equal(shared(n2), shared(n1));
   });
 
   cluster.step(

@@ -18,6 +18,8 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
   const scene = new UpgradeScene();
   const { n1 } = scene;
   const replica = new SetupHost(scene.folder, 'r1');
+  // It has the newer version, and takes the master's path of the module.
+  replica.findsGate = false;
   const backups = new PgBackRest(scene);
   const files = freshFolder(scene.folder, 'files');
   const [pages, hold] = [join(files, 'pages'), join(files, 'hold')];
@@ -52,10 +54,6 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
       `archive_command=${tool} --pg1-path="$PWD" archive-push %p`,
     );
     await backups.shell(`${tool} ${nodeAt(n1.data)} stanza-create`);
-    writeFileSync(
-      join(backups.repository, 'archive/main', archiveOf(1), retentionName),
-      'repo1-retention-full=9\n',
-    );
     await scene.complete();
     const settings = [
       `backup_command=while [ -e ${hold} ]; do sleep 0.1; done; ${tool} ${nodeAt('%d')} --type=%v backup`,
@@ -66,6 +64,10 @@ describe('the backups across a major upgrade', { concurrency: false, skip: whyNo
     ];
     await succeeds(scene.run(n1, 'set', ...settings.map((one) => `pg_keeper.${one}`)));
     await untilRow("select from pgkeeper.backups where state = 'done'");
+    writeFileSync(
+      join(backups.repository, 'archive/main', archiveOf(1), retentionName),
+      'repo1-retention-full=9\n',
+    );
   });
 
   scene.step('clone_command stays, and is left out until the new version has a backup', async () => {

@@ -124,6 +124,10 @@ test("a user's further options stay, and another host gets those that name no pa
   const joined = planFile(situationOf(null, { nodes: [nodeOf('n1', text)], state: used }));
   assert.ok(joined.text?.endsWith('main\nprocess-max = 6\n\n[global:archive-push]\ncompress-level=1\n'));
   assert.match(joined.notes.join(), /options of n1 are not taken over.*: log-path$/);
+  assert.throws(() => planFile(situationOf(`${text}[global]\ncompress-type=lz4\n`)), /compress-type twice/);
+  const withLists = `${text}[main]\nexclude=a\nexclude=b\narchive-async=y\n`;
+  assert.equal(planFile(situationOf(withLists)).text, null);
+  assert.doesNotMatch(planFile(situationOf(null, { nodes: [nodeOf('n1', withLists)] })).text ?? '', /async/);
   for (const line of [
     'cmd=/x',
     'pg2-host=h',

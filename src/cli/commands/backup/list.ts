@@ -50,10 +50,11 @@ export async function runBackupList(options: BackupOptions): Promise<ExitCode> {
   if (options.json === true) printJson(jsonOf(catalogue, tests && shown));
   else {
     for (const line of catalogue === null ? [unknownTool] : catalogueLines(catalogue)) print(line);
-    if (tests?.length === 0)
-      print(
-        'No restore has been tested. Run pgkeeper restore test, or schedule tests: pgkeeper set pg_keeper.restore_test_every=7d',
-      );
+    const isScheduled = /[1-9]/.test(settingsOfServer(path).get('pg_keeper.restore_test_every') ?? '');
+    const advice = isScheduled
+      ? 'wait for the scheduled test'
+      : 'schedule tests: pgkeeper set pg_keeper.restore_test_every=7d';
+    if (tests?.length === 0) print(`No restore has been tested. Run pgkeeper restore test, or ${advice}`);
     for (const test of shown) print(testLine(test));
   }
   return exitCodes.done;

@@ -2,7 +2,7 @@
 import { about, adviceAbout, type Finding } from '../../../cluster/diagnosis/finding.js';
 import { configuredArchive } from '../../../process/archive/archive-command.js';
 import { passphraseFault, passphraseVariable } from '../../../process/archive/passphrase.js';
-import { pgBackRestCallOf } from '../../../process/archive/pgbackrest-call.js';
+import { findPgBackRest, pgBackRestCallOf } from '../../../process/archive/pgbackrest-call.js';
 import { Repository } from '../../../process/archive/repository.js';
 import {
   directCallFix,
@@ -34,6 +34,15 @@ export async function repositoryFindings(
     if (mode === 'off' || command + library === '') return [];
     const call = library === '' ? pgBackRestCallOf(command) : null;
     if (call === null) {
+      const isRefused =
+        library === '' && !command.includes('pgbackrest') && findPgBackRest(backupCommand, 'backup') !== null;
+      if (isRefused)
+        return [
+          warning(
+            `pgBackRest refuses to take a backup while archive_command lacks the word pgbackrest, unless it has archive-check=n. These protections are off too: ${lostProtections}`,
+            directCallFix,
+          ),
+        ];
       const text = `pgkeeper finds no call of pgBackRest in ${library === '' ? 'archive_command' : 'archive_library'}, so these protections are off: ${lostProtections}`;
       return [
         command.includes('pgbackrest')
