@@ -99,7 +99,7 @@ const cases = {
     what: "whether a later commit can be restored after the master's host is lost under bulk writes",
   },
   size: { runs: 3, what: 'commands, a failover and the workers with up to 300 databases and 50,000 tables' },
-  backup: { runs: 1, what: "a full backup of 2 GB on one core, against 0.9.0's options" },
+  backup: { runs: 1, what: "a full backup of 3 GB on one core, against 0.9.0's options" },
   warm: { runs: 3, what: 'reads of 750 MB after a switchover to a cold and to a warmed standby' },
   pooled: { runs: 7, what: "the CPU time that it costs to keep a pool's clients apart" },
   path: {
@@ -300,7 +300,7 @@ await run(
 );
 await run(
   ['backup'],
-  (runs) => measureBackup(Number(values.megabytes ?? 2048), runs),
+  (runs) => measureBackup(Number(values.megabytes ?? 3072), runs),
   () => whyNoPgBackRest() || null,
 );
 await run(['warm'], (runs) => measureWarming(site, rowKinds, runs), whyNoEviction);

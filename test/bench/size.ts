@@ -146,12 +146,12 @@ export async function measureSizes(shares: readonly number[], runs: number): Pro
   return figures;
 }
 
-/** Rows like an application's: numbers, times, words and random keys. A megabyte has about 6,500. */
+/** Rows like an application's: numbers, times, words and random keys. A megabyte has about 8,100. */
 const ordersSql = (megabytes: number): string => `create table orders as
   select g as id, (random() * 1e5)::int as customer, now() - random() * interval '900 days' as at,
     (random() * 500)::numeric(8, 2) as amount, md5(g::text)::uuid as key,
     'order of ' || (array['books', 'shoes', 'tools', 'games'])[1 + g % 4] || ' for user' || g % 9973 || '@example.org, paid by card' as note
-  from generate_series(1, ${megabytes * 6500}) g`;
+  from generate_series(1, ${megabytes * 8100}) g`;
 
 /** One process each, so the times are those of one core. */
 export async function measureBackup(megabytes: number, runs: number): Promise<readonly Figure[]> {
