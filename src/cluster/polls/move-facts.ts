@@ -62,10 +62,10 @@ export async function pollMoveFacts(
     return null;
   };
   const contentsOf = async ({ name, conninfo }: Voter) => {
-    // A move does not depend on what the old master's host has.
-    const isThorough = searchMs >= searchTimeoutsMs.thorough;
     if (onlyMaster && name !== master) return [];
+    const isThorough = searchMs >= searchTimeoutsMs.thorough;
     const wanted = {
+      // A move does not depend on what the old master's host has.
       withProbes: name !== master || isThorough,
       withCollations: name === master && isThorough,
       onVisit,

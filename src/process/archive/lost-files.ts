@@ -48,10 +48,9 @@ export async function findLostFiles(
   // The catalogue has the oldest first.
   const missing = new Map<string, string>();
   for (const { label, prior } of backups) {
-    const needed =
-      prior === null
-        ? undefined
-        : (missing.get(prior) ?? (lost.has(prior) || !wanted.has(prior) ? prior : undefined));
+    if (prior === null) continue;
+    const isGone = lost.has(prior) || !wanted.has(prior);
+    const needed = missing.get(prior) ?? (isGone ? prior : undefined);
     if (needed !== undefined) missing.set(label, needed);
   }
   const needs = [...missing].map(([label, needed]) => [label, `needs the lost files of ${needed}`] as const);

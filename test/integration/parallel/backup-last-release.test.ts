@@ -63,6 +63,14 @@ describe('a repository of 0.9.0', {
     ...['--repository', `s3://${s3.bucket}/shop`, '--s3-endpoint', s3.endpoint, '--s3-region', s3.region],
   ];
 
+  const untilMaster = (host: SetupHost): Promise<unknown> =>
+    until(
+      `${host.name} is master`,
+      async () => (await host.run(['role', '--is', 'master', ...logins(host)])).code === 0,
+      60_000,
+      500,
+    );
+
   const untilBackups = (host: SetupHost, count: number): Promise<unknown> =>
     until(
       `backup ${count} has ended`,
@@ -94,12 +102,7 @@ describe('a repository of 0.9.0', {
     await succeeds(n1.run(['migrate', '-d', superuser]));
     await useRules(rules);
     startWorker(n1);
-    await until(
-      'n1 is master',
-      async () => (await n1.run(['role', '--is', 'master', ...logins(n1)])).code === 0,
-      60_000,
-      500,
-    );
+    await untilMaster(n1);
     await succeeds(n1.run(['backup', 'setup', '-D', etc(n1)]));
     assert.equal(textOf(n1), text);
     await n1.query('insert into orders values (2)');
@@ -141,12 +144,7 @@ describe('a repository of 0.9.0', {
       assert.deepEqual(await restored.query('table orders order by id'), [{ id: 1 }, { id: 2 }]);
       assert.match(textOf(restored), /retention-full=14\n.*compress-type=zst/s);
       startWorker(restored);
-      await until(
-        'r1 is master',
-        async () => (await restored.run(['role', '--is', 'master', ...logins(restored)])).code === 0,
-        60_000,
-        500,
-      );
+      await untilMaster(restored);
       await succeeds(restored.run(['backup', 'now', '--full', ...logins(restored)]));
       await restored.query('insert into orders values (3)');
       await succeeds(restored.run(['restore', 'test', '-D', etc(restored)]));

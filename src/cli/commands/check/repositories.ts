@@ -1,6 +1,6 @@
 /** Asks pgBackRest on this host whether each of its repositories can be read and has a backup. With another tool, it says what is off. */
 import { about, adviceAbout, type Finding } from '../../../cluster/diagnosis/finding.js';
-import { configuredArchive } from '../../../process/archive/archive-command.js';
+import { type ArchiveSettings, configuredArchive } from '../../../process/archive/archive-command.js';
 import { passphraseFault, passphraseVariable } from '../../../process/archive/passphrase.js';
 import { findPgBackRest, pgBackRestCallOf } from '../../../process/archive/pgbackrest-call.js';
 import { Repository } from '../../../process/archive/repository.js';
@@ -33,23 +33,7 @@ export async function repositoryFindings(
     const { mode, command, library } = configuredArchive(dataDirectory);
     if (mode === 'off' || command + library === '') return [];
     const call = library === '' ? pgBackRestCallOf(command) : null;
-    if (call === null) {
-      const isRefused =
-        library === '' && !command.includes('pgbackrest') && findPgBackRest(backupCommand, 'backup') !== null;
-      if (isRefused)
-        return [
-          warning(
-            `pgBackRest refuses to take a backup while archive_command lacks the word pgbackrest, unless it has archive-check=n. These protections are off too: ${lostProtections}`,
-            directCallFix,
-          ),
-        ];
-      const text = `pgkeeper finds no call of pgBackRest in ${library === '' ? 'archive_command' : 'archive_library'}, so these protections are off: ${lostProtections}`;
-      return [
-        command.includes('pgbackrest')
-          ? warning(text, directCallFix)
-          : adviceAbout(node, 'backup', text, directCallFix),
-      ];
-    }
+    if (call === null) return [otherToolFinding(node, { command, library }, backupCommand)];
     const environment = await postmasterEnvironment(dataDirectory);
     const repository = new Repository(call, dataDirectory, { environment, signal });
     return repositoryAdvice(await repository.info(), backupCommand)
@@ -60,6 +44,22 @@ export async function repositoryFindings(
     const why = signal.aborted ? `no answer in ${timeoutMs / 1000} s` : maskedMessageOf(error);
     return [warning(`pgBackRest's repositories cannot be read: ${why}`, 'run pgkeeper backup list')];
   }
+}
+
+/** Another tool may be the user's choice. A call of pgBackRest that is only hidden can be corrected. */
+function otherToolFinding(
+  node: string,
+  { command, library }: Pick<ArchiveSettings, 'command' | 'library'>,
+  backupCommand: string,
+): Finding {
+  const warning = (text: string): Finding => about('warning', node, 'backup', text, directCallFix);
+  const isNamed = command.includes('pgbackrest');
+  if (library === '' && !isNamed && findPgBackRest(backupCommand, 'backup') !== null)
+    return warning(
+      `pgBackRest refuses to take a backup while archive_command lacks the word pgbackrest, unless it has archive-check=n. These protections are off too: ${lostProtections}`,
+    );
+  const text = `pgkeeper finds no call of pgBackRest in ${library === '' ? 'archive_command' : 'archive_library'}, so these protections are off: ${lostProtections}`;
+  return isNamed ? warning(text) : adviceAbout(node, 'backup', text, directCallFix);
 }
 
 /** The passphrase of a repository cannot change, so this is no warning. */
