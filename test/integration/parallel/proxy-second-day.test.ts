@@ -181,12 +181,24 @@ describe('the second day of a proxy', {
     const count = async () =>
       (await master.server.query(`select from pg_stat_activity where usename = 'app' and state = 'active'`))
         .length;
+    // The lock keeps each admitted session busy. Without it, the first queries may end before the last logins.
+    const holders = await Promise.all(databases.map((name) => master.server.connect('postgres', name)));
+    for (const holder of holders) await holder.query('select pg_advisory_lock(1)');
+    const query = 'select pg_advisory_xact_lock_shared(1), pg_sleep(0.5)';
     let [most, isOver] = [0, false];
     const burst = Promise.all(
-      databases.flatMap((name) => Array.from({ length: 25 }, () => pooled('select pg_sleep(0.5)', name))),
+      databases.flatMap((name) => Array.from({ length: 25 }, () => pooled(query, name))),
     ).finally(() => {
       isOver = true;
     });
+    try {
+      await until('the pool has all its sessions', async () => {
+        most = await count();
+        return most >= 23;
+      });
+    } finally {
+      await Promise.all(holders.map((holder) => holder.end()));
+    }
     while (!isOver) most = Math.max(most, await delay(50).then(count));
     await burst;
     assert.equal(most, 23);
