@@ -12,8 +12,6 @@ status_of() { curl --silent --max-time 0.9 --output /dev/null --write-out '%{htt
 status=$(status_of /primary)
 [ "$status" = 200 ] && exit 0
 [ -n "$query" ] || exit 1
-# The worker's answer saves a standby from starting pgkeeper at every check. Workers before 0.7.0 answer 404.
-if [ "$status" = 503 ]; then
-  case $(status_of /stepped-down) in 200 | 404) exit 1 ;; esac
-fi
+# The worker's answer saves a standby from starting pgkeeper at every check.
+if [ "$status" = 503 ] && [ "$(status_of /stepped-down)" = 200 ]; then exit 1; fi
 exec pgkeeper role --is master --by-permit "$data"

@@ -14,7 +14,7 @@ import { jobsIn, withEnvironment } from './tests/jobs.mjs';
 import { minute, round } from './tests/rounds.mjs';
 import { finish } from './tests/summary.mjs';
 
-const releases = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'];
+const releases = ['0.8.0', '0.9.0'];
 const usage = `npm run containers [-- PATTERN] [options]   (root only)
   PATTERN        run only the files of test/containers whose path contains it; separate several with commas
   --no-build     take dist/ and the compiled tests as they are

@@ -131,13 +131,7 @@ services:
       test: [CMD, pg_isready, --host, 127.0.0.1]
       interval: 5s
       start_period: 10m
-    # The image of 0.4.0 lacks the script.
-    command:
-      - sh
-      - -c
-      - |
-        cd /usr/share/pgkeeper/container
-        if [ -x proxy ]; then exec ./proxy n1 n2 n3; else exec haproxy -db -f haproxy.cfg; fi
+    command: [/usr/share/pgkeeper/container/proxy, n1, n2, n3]
 
   # Clients of pool:6432 get no error in a switchover. It has its own HAProxy, so an update of the others leaves it running.
   # It has no health check, because the cluster works without it.
@@ -156,14 +150,7 @@ services:
       POOL_TLS_NAMES: pool${TLS_NAMES:+,$TLS_NAMES}
       ADDRESSES: 'Pool:       ${LISTEN_ADDRESS:-127.0.0.1}:${POOL_PORT:-6432}, for any role but a superuser'
     volumes: ['pool:/var/lib/pgkeeper-pool', *base-volume, *older-base-volume]
-    command:
-      - sh
-      - -c
-      - |
-        cd /usr/share/pgkeeper/container
-        if [ -x pool ]; then exec ./pool; fi
-        echo 'There is no pool: it needs an image of pgkeeper 0.5.0 or later.'
-        exec sleep infinity
+    command: [/usr/share/pgkeeper/container/pool]
 
 volumes:
   passwords:

@@ -11,6 +11,13 @@ function script(steps) {
 }
 
 export function writeMaintainerScripts(folder, runtime, gates) {
+  const preinst = [
+    {
+      files: ['running-programs.sh', 'refuse-old-release.sh'],
+      // $2 is the installed version.
+      call: 'if [ "$1" = upgrade ]; then refuse_old_release "$2"; fi',
+    },
+  ];
   const postinst = [
     {
       files: ['restart-workers.sh'],
@@ -20,7 +27,7 @@ export function writeMaintainerScripts(folder, runtime, gates) {
   ];
   const prerm = [
     {
-      files: ['refuse-removal.sh', 'refuse-gate-removal.sh'],
+      files: ['running-programs.sh', 'refuse-removal.sh', 'refuse-gate-removal.sh'],
       call: `if [ "$1" = remove ]; then refuse_removal; refuse_gate_removal ${gates.majors.join(' ')}; fi`,
     },
   ];
@@ -32,14 +39,9 @@ export function writeMaintainerScripts(folder, runtime, gates) {
     );
     // Also at an upgrade, because a package with a bundled Node.js would leave these files behind.
     prerm.push({ files: ['store-bytecode.sh'], call: 'remove_bytecode' });
-    const goesBack = '[ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.8.0';
-    write(
-      join(folder, 'postrm'),
-      script([{ files: ['end-guards.sh'], call: `if ${goesBack}; then end_guards; fi` }]),
-      0o755,
-    );
     write(join(folder, 'triggers'), `interest-noawait ${systemNode}\n`);
   }
+  write(join(folder, 'preinst'), script(preinst), 0o755);
   write(join(folder, 'postinst'), script(postinst), 0o755);
   write(join(folder, 'prerm'), script(prerm), 0o755);
 }

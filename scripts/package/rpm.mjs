@@ -33,11 +33,14 @@ Provides: bundled(nodejs) = ${runtime.version}
 %description
 ${description(runtime).join('\n')}
 
+%pre
+${scriptlet(['running-programs.sh', 'refuse-old-release.sh'], 'if [ "$1" -gt 1 ]; then refuse_old_release "$(/usr/bin/pgkeeper --version)"; fi')}
+
 %post
 ${scriptlet(['restart-workers.sh'], 'if [ "$1" -gt 1 ]; then restart_workers systemctl; fi')}
 
 %preun
-${scriptlet(['refuse-removal.sh', 'refuse-gate-removal.sh'], `if [ "$1" -eq 0 ]; then refuse_removal && refuse_gate_removal ${gates.majors.join(' ')}; fi`)}
+${scriptlet(['running-programs.sh', 'refuse-removal.sh', 'refuse-gate-removal.sh'], `if [ "$1" -eq 0 ]; then refuse_removal && refuse_gate_removal ${gates.majors.join(' ')}; fi`)}
 
 %files
 %defattr(-,root,root,-)

@@ -7,7 +7,6 @@ import {
   extraMajorOf,
   majorsUpTo,
   newestMajor,
-  olderReleasesFor,
 } from './versions.mjs';
 
 /** The main path of each capability, and a short simulation. `npm test` runs these and the unit tests. */
@@ -60,6 +59,7 @@ export const fullList = [
   'integration/parallel/scheduled-backups',
   'integration/parallel/second-site',
   'integration/parallel/slots',
+  'integration/parallel/stopped-releases',
   'integration/parallel/two-nodes',
   'integration/parallel/witness',
   'integration/parallel/zones',
@@ -69,18 +69,12 @@ export const isInFullPart = ({ name }) =>
   isMainFile({ name }) ||
   fullList.some((entry) => (entry.endsWith('/') ? name.startsWith(entry) : name === entry));
 
-/** A variant is a further run of a file, on another installation than the main one or from an older release. */
+/** A variant is a further run of a file, on another installation than the main one. */
 export const onMajor = (job, major) => ({ ...job, title: `${job.title} on ${major}`, variant: { major } });
 const onBareServer = (job) => ({
   ...job,
   title: `${job.title} without pg_rewind and pg_basebackup`,
   variant: { isBare: true },
-});
-const fromRelease = (job, release) => ({
-  ...job,
-  title: `${job.title} from ${release}`,
-  variant: { release },
-  environment: { PGKEEPER_TEST_RELEASE: release },
 });
 
 function integrationRuns(job, { mainMajor, newest, all, onlyMain }) {
@@ -96,12 +90,11 @@ function integrationRuns(job, { mainMajor, newest, all, onlyMain }) {
     ...(fitsMain || others.length === 0 ? [job] : []),
     ...others.map((major) => onMajor(job, major)),
     ...(all && copiesData(job) ? [onBareServer(job)] : []),
-    ...(all ? olderReleasesFor(job).map((release) => fromRelease(job, release)) : []),
   ];
 }
 
 /**
- * `all` adds the other versions of PostgreSQL, the bare servers and the older releases. With `onlyMain`, no run uses
+ * `all` adds the other versions of PostgreSQL and the bare servers. With `onlyMain`, no run uses
  * another version than `mainMajor`. `newest` is the newest version that can be had.
  * `packages` adds test/packages.
  */

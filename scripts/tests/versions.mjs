@@ -1,7 +1,3 @@
-// Says which test files run on which installations of PostgreSQL, and with which releases of pgkeeper.
-import { readdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { root } from '../setup.mjs';
 import { sourceOf } from './jobs.mjs';
 
 export const newestMajor = 19;
@@ -140,15 +136,6 @@ export const extraMajorOf = (job) => alsoOn[keyOf(job)];
 export const appliesTo = (job, major, newest) => limits[keyOf(job)]?.(major, newest) ?? true;
 
 export const copiesData = (job) => copyingFiles.includes(keyOf(job));
-
-/** The releases of pgkeeper for which `--all` repeats a file. The file itself tests the last release. */
-export function olderReleasesFor(job) {
-  if (keyOf(job) !== 'parallel/rolling-upgrade') return [];
-  return readdirSync(join(root, 'test', 'released'))
-    .flatMap((name) => /^pg_keeper--([\d.]+)\.sql$/.exec(name)?.[1] ?? [])
-    .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
-    .slice(0, -1);
-}
 
 /** Whether a file also uses the newest version's programs: as the target of an upgrade, or as the reference libpq. */
 export const needsNewest = (job) => /PGKEEPER_TEST_NEWEST_BIN|\/upgrade-scene\.js'/.test(sourceOf(job));

@@ -19,7 +19,7 @@ import { downUntil, isAlone, mustFence, silenceTimeoutMs } from './own-server/ow
 
 /** With this, the guard spares the server after the deadline while the watcher reports a valid permit. */
 export interface Sparing {
-  /** 0 = no poll has shown a permit yet, so the guard looks for the watcher. A guard before 0.9.0 then spares nothing. */
+  /** 0 = no poll has shown a permit yet, so the guard looks for the watcher. */
   readonly watcher: number;
   readonly failoverMs: number;
   readonly shutdownTimeoutMs: number;

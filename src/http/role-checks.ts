@@ -70,7 +70,7 @@ export function roleChecks(node: NodeSource): Routes {
   ]);
 }
 
-/** The header tells this "no" from that of an older worker outside the cluster, which answers any path with 503. */
+/** The header tells this "no" from a 503 of any other program at this address. */
 function steppedDownRoute(node: NodeSource): Route {
   const no = textAnswer(503, 'no');
   const stays = { ...no, headers: { ...no.headers, 'pgkeeper-stays': 'yes' } };

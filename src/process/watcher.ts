@@ -60,7 +60,6 @@ export class WatcherReader implements Watcher {
     };
   }
 
-  /** The watcher of 0.7.0 ignores the signal. */
   signal(pid: number): void {
     if (this.sample(pid).report === null || this.#watcher === null) return;
     try {

@@ -17,15 +17,10 @@ const truncatedAtBytes = 2 ** 24;
 const flags = constants.O_RDWR | constants.O_NOFOLLOW;
 const ignore = (): null => null;
 
-/** Ends the record. Releases before 0.9.0 take no lock on the volume, and overwrite this word with blanks. */
+/** Ends the record. Without it, a container of 0.9.0 takes this one's server for a stranger's. */
 const lockingMark = 'locks';
 
 const recordOf = (path: string): string => `${path}.copied`;
-
-/** Whether the last `pgkeeper run` that copied this log was one that locks its volume. */
-export async function wasFollowedUnderLock(path: string): Promise<boolean> {
-  return (await readFile(recordOf(path), 'utf8').catch(() => '')).includes(lockingMark);
-}
 
 /** Both texts are Latin-1, which keeps the bytes of every encoding. `following` will be passed again. */
 type Print = (lines: string, following: string) => Promise<unknown>;

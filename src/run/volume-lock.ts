@@ -21,7 +21,6 @@ import { mayWrite, ownerFor, type ServerOwner } from '../setup/host/owner.js';
 import { type CommandFailure, refused } from '../terminal/exit-codes.js';
 import { messageOf } from '../text/error-text.js';
 import { holdersHere, killHoldersHere, startHolder } from './lock-holder.js';
-import { isUsedWithoutLock } from './unlocked-use.js';
 
 const renewMs = 1000;
 /** The time for a killed holder to exit. */
@@ -85,7 +84,6 @@ export class VolumeLock {
     const waits = killHoldersHere(lock.#place);
     const isFree =
       (await lock.#lockAll({ creates: false, waits })) &&
-      !(await isUsedWithoutLock(lock.#place)) &&
       (await lock.#lockAll({ creates: true, waits: false }));
     if (isFree) return lock;
     lock.#holder?.kill('SIGKILL');

@@ -1,26 +1,15 @@
-/** A Compose project of 0.4.0 takes the new version, and then mistakes in `.env`. A client writes throughout. */
+/** A Compose project meets mistakes in `.env`. A client writes throughout. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { until } from '../../src/testbed/until.js';
-import { ComposeProject, composeFile, nodes } from '../support/compose.js';
-import { packageFolder } from '../support/extension-files.js';
-import { applicationSql } from '../support/pool-client.js';
+import { ComposeProject } from '../support/compose.js';
 
 const values =
   'POSTGRES_USER=shop\nPOSTGRES_PASSWORD=old\nPGKEEPER_SET="work_mem=9MB\nshared_buffers=32MB"\n';
 let project: ComposeProject;
 
 before(async () => {
-  const show = ['-C', packageFolder, 'show', 'dfc1c4ea:deploy/container/compose.yaml'];
-  project = await ComposeProject.prepare({
-    '.env': values,
-    'compose.yaml': execFileSync('git', show, { encoding: 'utf8' }),
-    // 0.4.0 ignored this variable.
-    'compose.override.yaml': 'services: {n2: {environment: {POSTGRES_INITDB_WALDIR: /wal}}}',
-  });
-  await project.loadReleasedImage('0.4.0');
+  project = await ComposeProject.prepare({ '.env': values });
   await project.compose('up', '--wait');
   await project.startClient();
   await project.untilWhole();
@@ -32,34 +21,6 @@ async function replaceInTurn(): Promise<void> {
   for (const service of ['n3', 'n2', 'n1', 'db', 'pool'])
     await project.compose('up', '--wait', '--no-deps', service);
 }
-
-const objectsSql = `select to_regprocedure('pgkeeper.warn_without_worker(text, text)') in
-    (select oid from pg_proc where prosrc like '%pgkeeper.run.conf%'),
-  has_function_privilege('pgkeeper', 'pg_switch_wal()', 'execute'),
-  exists (select from pg_database, aclexplode(datacl) where datname = 'postgres' and grantee = 'pgkeeper'::regrole)`;
-
-test('the new version keeps the values and every row, and brings its SQL objects, grants and pool', () =>
-  project.withLogs(async () => {
-    assert.equal(await project.sql('n1', objectsSql), 'f|f|f');
-    project.write('compose.yaml', readFileSync(composeFile, 'utf8'));
-    await replaceInTurn();
-    await project.untilWhole();
-    for (const node of nodes) {
-      assert.equal(await project.inspect(node, '{{.Config.Image}}'), project.image);
-      assert.equal(await project.sql(node, 'show work_mem'), '9MB');
-      await until(
-        'the objects are new',
-        async () => (await project.sql(node, objectsSql)) === 't|t|t',
-        60_000,
-        1000,
-      );
-    }
-    await project.exec('n2', 'psql', 'postgresql://shop:old@db/shop', '-c', 'select');
-    await project.sql(await project.master(), applicationSql);
-    await project.untilPoolIsListed(true);
-    await project.exec('n2', 'psql', 'postgresql://app:app@pool:6432/shop', '-c', 'select');
-    await until('check passes', () => project.exec('n2', 'pgkeeper', 'check').then(() => true), 60_000, 1000);
-  }));
 
 test('a wrong setting halts a rolling change at its first node', () =>
   project.withLogs(async () => {

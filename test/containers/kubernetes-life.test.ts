@@ -1,4 +1,4 @@
-/** One release on a real kubelet: from the chart of 0.4.0, through routine changes, to the loss of all volumes. */
+/** One release on a real kubelet: from the chart of 0.9.0, through routine changes, to the loss of all volumes. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ const passwords = { postgres: "it's $ecret", pgkeeper: 'a:b\\c d' };
 
 before(async () => {
   kubernetes = await Kubernetes.start();
-  await kubernetes.importReleasedImage('0.4.0');
+  await kubernetes.importReleasedImage('0.9.0');
   await kubernetes.addNamespace(namespace);
   await kubernetes.addVolumes(3);
   // With this name, the kubelet's variables for the Services begin with PGKEEPER_.
@@ -109,15 +109,15 @@ step('a Secret that lacks a key is refused, and nothing is installed', async () 
 });
 
 step(
-  'a release of 0.4.0 takes this version with its old values, and gets the new SQL objects and grants',
+  'a release of 0.9.0 takes this version with its old values, and gets the new SQL objects and grants',
   async (context) => {
     await storePasswords(passwords);
     await storeCertificate([db.name]);
-    await db.installReleased('0.4.0', { auth, backup, tls: { existingSecret: 'tls' } });
+    await db.installReleased('0.9.0', { auth, backup, tls: { existingSecret: 'tls' } });
     await untilLogged(db.node(0), /The full backup is complete/);
     const facts = `select pgkeeper.version(), has_function_privilege('pgkeeper', 'pg_switch_wal()', 'execute'),
     coalesce(datacl::text like '%pgkeeper=%c%', false) from pg_database where datname = 'postgres'`;
-    assert.equal(await db.sql(facts), '0.4.0|f|f');
+    assert.equal(await db.sql(facts), '0.9.0|t|t');
 
     await whileWriting(context, db, () => db.reuseValues());
     await eventually(
@@ -220,18 +220,3 @@ step(
     await untilBackedUp(since);
   },
 );
-
-step('an image of 0.4.0 under another tag still reloads its certificate', async () => {
-  await kubernetes.ctr('images', 'tag', 'localhost/pgkeeper:0.4.0', 'localhost/pgkeeper:18');
-  await db.deleteAllVolumes();
-  for (const node of nodes) await untilLogged(node, /waiting/);
-  await db.reuseValues(
-    'image.tag=18',
-    'backup.enabled=false',
-    'startEmpty=third',
-    'hba=',
-    'tls.verifyNodes=false',
-  );
-  await untilLogged(db.node(0), /The server was told to load its certificate/);
-  assert.equal(await db.sql('select pgkeeper.version()'), '0.4.0');
-});

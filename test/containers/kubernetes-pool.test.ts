@@ -1,4 +1,4 @@
-/** The chart's pools on a real kubelet: switched on in a release of 0.4.0, through planned changes, and switched off. */
+/** The chart's pools on a real kubelet: switched on in a release of 0.9.0, through planned changes, and switched off. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,14 +15,14 @@ let db: Release;
 
 before(async () => {
   kubernetes = await Kubernetes.start();
-  await kubernetes.importReleasedImage('0.4.0');
+  await kubernetes.importReleasedImage('0.9.0');
   await kubernetes.addNamespace(namespace);
   await kubernetes.addVolumes(3);
   db = new Release(kubernetes, 'pgkeeper');
   makeCertificates(kubernetes.box.folder);
   const text = (name: string): string => readFileSync(join(kubernetes.box.folder, name), 'utf8');
   await db.storeSecret('tls', { 'tls.crt': text('server.crt'), 'tls.key': text('server.key') });
-  await db.installReleased('0.4.0', {
+  await db.installReleased('0.9.0', {
     tls: { existingSecret: 'tls', required: true },
     // The pool's own role needs no line here.
     hba: ['host all app,postgres all scram-sha-256', 'host all all all reject'],
@@ -47,7 +47,7 @@ async function application(): Promise<Application> {
 const uids = async (component: string): Promise<readonly string[]> =>
   (await db.pods(component)).map(({ metadata }) => metadata.uid);
 
-step('a release of 0.4.0 gets pools, which require TLS on both sides', async () => {
+step('a release of 0.9.0 gets pools, which require TLS on both sides', async () => {
   const notes = await db.reuseValues('pooler.enabled=true', `pooler.image=${imageName()}`);
   assert.match(notes, /Pool: +pgkeeper-pool\.shop:5432/);
   await db.untilWhole();

@@ -10,21 +10,26 @@ const handoverUnit = '/etc/systemd/system/pgkeeper-handover.service';
 
 cluster.step('init and join of release 0.4.0', () => cluster.install('0.4.0', [debian, debian, usrLocal]));
 
-cluster.step('the package upgrade restarts every worker and no server', async () => {
-  const { master, standbys, epoch } = await cluster.untilWhole();
-  const servers = await cluster.onAll((host) => cluster.postmaster(host));
+cluster.step('the package is refused while that release runs, and so are the new units', async () => {
+  const { master, epoch } = await cluster.untilWhole();
+  const worker = await master.run('systemctl show -P MainPID pgkeeper');
+  const { text } = await master.attempt('apt-get -y install /srv/share/new.deb');
+  assert.match(text, /pgkeeper 0\.4\.0\S* is running on this host.*Upgrade every host to 0\.9\.0 first/s);
+  assert.equal(await master.run('pgkeeper --version'), '0.4.0');
+  await master.run('dpkg-deb -x /srv/share/new.deb /root/new');
+  const units = await master.attempt('/root/new/usr/bin/pgkeeper install-units');
+  assert.match(units.text, /seems to be of pgkeeper 0\.8\.0 or older; nothing was changed/);
+  assert.equal(await master.run('systemctl show -P MainPID pgkeeper'), worker);
+  assert.equal((await cluster.untilWhole()).epoch, epoch);
+});
+
+cluster.step('the stopped cluster takes the package, and keeps an edit of its unit', async () => {
+  const { master, epoch } = await cluster.untilWhole();
   await master.run("sed -i '/^\\[Service/a Environment=EDITED=yes' /etc/systemd/system/pgkeeper.service");
   await master.run('systemctl daemon-reload');
   await master.run(`cp ${handoverUnit} /root/released.service`);
-  for (const host of [...standbys, master]) {
-    const worker = await host.run('systemctl show -P MainPID pgkeeper');
-    await host.run('apt-get -y install /srv/share/new.deb');
-    await cluster.untilWhole();
-    assert.notEqual(await host.run('systemctl show -P MainPID pgkeeper'), worker);
-  }
-  await master.run('pgkeeper migrate');
+  await cluster.upgradeStopped('apt-get -y install /srv/share/new.deb');
   assert.equal((await cluster.untilWhole()).epoch, epoch);
-  assert.deepEqual(await cluster.onAll((host) => cluster.postmaster(host)), servers);
   assert.match(await master.run('systemctl show -P Environment pgkeeper'), /EDITED=yes/);
   assert.match(await master.run('pgkeeper install-units --dry-run'), /up to date/);
 });

@@ -31,10 +31,14 @@ cluster.step(
     await third.run(`systemctl stop ${usrLocal.unit} && systemctl start ${redHat.unit}`);
     await cluster.untilWhole();
     const before = await servers();
-    await second.run('rpm -U --nodeps --noscripts /srv/new.rpm && systemctl restart pgkeeper');
-    for (const host of [third, first]) {
+    const refusal = await second.attempt('rpm -U --nodeps /srv/new.rpm');
+    assert.match(refusal.text, /pgkeeper 0\.4\.0 is running on this host/);
+    assert.equal(await second.run('pgkeeper --version'), '0.4.0');
+    // The servers must keep running for this case, so the package's refusal is skipped.
+    for (const host of [second, third, first]) {
       await cluster.untilWhole();
-      await host.run('rpm -U --nodeps /srv/new.rpm');
+      await host.run('rpm -U --nodeps --noscripts /srv/new.rpm && systemctl restart pgkeeper');
+      if (host !== second) await host.run('pgkeeper install-units');
     }
     await cluster.untilWhole();
     await first.run('pgkeeper migrate');

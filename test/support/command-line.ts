@@ -18,8 +18,6 @@ export const program = fileURLToPath(new URL('../../../dist/pgkeeper.js', import
 export const shortUpkeep = {
   PGKEEPER_TEST_PERIODS:
     'housekeeping=2000,slots=2000,archive=2000,logical-slots=2000,requests=1000,settings=1000,addresses=1000',
-  // For workers of 0.4.0.
-  PGKEEPER_TEST_UPKEEP_MS: '2000',
 };
 
 export interface Outcome {

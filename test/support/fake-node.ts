@@ -5,7 +5,7 @@ import { type NodeView, nodeView } from '../../src/core/node-view.js';
 import { HeldChecks } from '../../src/http/held-checks.js';
 import { type Listener, type ListenerOptions, listen } from '../../src/http/listener.js';
 import { roleChecks } from '../../src/http/role-checks.js';
-import { type NodeSource, type RoleRequest, type Route, textAnswer } from '../../src/http/route.js';
+import type { NodeSource, RoleRequest, Route } from '../../src/http/route.js';
 import type { ProxyNode } from '../../src/proxy/haproxy-cfg.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { keeperOf, stepAt } from './node-views.js';
@@ -14,17 +14,7 @@ const host = '127.0.0.1';
 const view = nodeView(keeperOf('n1'), stepAt);
 const never = (): Promise<never> => new Promise(() => undefined);
 
-/** The "old" ones are workers of 0.6.0. */
-export type FakeWorker =
-  | 'master'
-  | 'spared'
-  | 'standby'
-  | 'cut off'
-  | 'stalled'
-  | 'dead'
-  | 'old master'
-  | 'old lapsed'
-  | 'old starting';
+export type FakeWorker = 'master' | 'spared' | 'standby' | 'cut off' | 'stalled' | 'dead';
 
 export class FakeNode {
   readonly place: ProxyNode;
@@ -59,7 +49,6 @@ export class FakeNode {
     onRoleCheck: (request) => this.requests.push(request),
   };
   readonly #routes = roleChecks({ ...this.#source, heldChecks: this.#heldChecks });
-  readonly #oldRoutes = roleChecks(this.#source);
   readonly #tls: ListenerOptions['tls'];
 
   private constructor(place: ProxyNode, tls: ListenerOptions['tls']) {
@@ -100,9 +89,6 @@ export class FakeNode {
 
   #routeOf(path: string): Route | undefined {
     if (this.#worker === 'stalled') return { isOpen: true, answer: never };
-    if (this.#worker === 'old starting') return { isOpen: true, answer: () => textAnswer(503, 'no') };
-    if (this.#worker.startsWith('old'))
-      return path === '/stepped-down' ? undefined : this.#oldRoutes.get(path);
     const route = this.#routes.get(path);
     if (route === undefined) return undefined;
     return {

@@ -9,6 +9,7 @@ import type { ClusterStatus } from '../../src/cluster/diagnosis/cluster-status.j
 import type { PermitState } from '../../src/core/model/permit.js';
 import { until } from '../../src/testbed/until.js';
 import { overlapOf, Writer, writesTable } from '../../src/testbed/writer.js';
+import { manualBlocks } from './manual.js';
 import { installRedHatLayout, redHat } from './red-hat-layout.js';
 import { assertNoOverlap, assertRowsPresent, withLogs } from './safety.js';
 import { bootHosts, network, type SystemdHost } from './systemd-hosts.js';
@@ -95,6 +96,15 @@ export class PackagedCluster {
         `pgkeeper join --from ${first.host} --password-file /srv/share/password -D ${this.layoutOf(host).data} --name ${host.name} --force`,
       );
     await this.admitWriter();
+  }
+
+  /** Types the steps of upgrade.md for a cluster of 0.8.0 or older. `install` installs the package under test. */
+  async upgradeStopped(install: string) {
+    const [stop, onEachHost, start] = manualBlocks('upgrade.md').slice(-3) as [string, string, string];
+    const { master } = await this.untilWhole();
+    await master.run(stop.replace('pgkeeper stop', 'pgkeeper stop --yes'));
+    await this.onAll((host) => host.run(onEachHost.replace(/apt install \S+/, install)));
+    await master.run(`${start} && pgkeeper migrate`);
   }
 
   admitThisMachine(host: SystemdHost) {

@@ -69,9 +69,6 @@ tls:
   # The nodes verify each other's certificates against ca.crt of that Secret. The certificate must name every
   # node: RELEASE-pgkeeper-0 and so on.
   verifyNodes: false
-  # For the container `certificate`, which an image.tag adds because an image of 0.4.0 needs it.
-  # The default is a small request, and a small limit where `resources` has one.
-  resources: {}
 
 backup:
   enabled: false

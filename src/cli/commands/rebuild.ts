@@ -94,7 +94,7 @@ function previewText(node: string, preview: RebuildPreview | null): string {
     case 'removed-first':
       return `warning: the old data of ${node} are deleted first, because ${preview.why}. Intact data go only after a full read of the master, during which ${node} is out of service. If the copy then fails, ${node} is empty`;
     default:
-      return `warning: the directories and the free space of ${node} are not checked, because its worker gave no plan; it may be busy, or older than release 0.7.0. It may still refuse, or delete the old data first`;
+      return `warning: the directories and the free space of ${node} are not checked, because its worker gave no plan; it may be busy. It may still refuse, or delete the old data first`;
   }
 }
 

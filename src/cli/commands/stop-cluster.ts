@@ -159,7 +159,7 @@ async function refuseUnableWorker(nodes: Nodes, name: string): Promise<readonly 
   if (answer === null)
     throw refused(
       `the worker of ${name} did not answer within ${answerWithinMs / 1000} s; nothing was stopped`,
-      'Start that worker. Workers before 0.4.0 cannot stop a server: upgrade pgkeeper on that host.',
+      'Start that worker. If it runs, see its log.',
     );
   if (answer.verdict !== 'ready') throw refused(`${name} refuses: ${answer.detail}; nothing was stopped`);
   return reportNextStart(nextStartOf(name, answer));

@@ -73,7 +73,7 @@ async function errorOn(
   const nodes = new Nodes(new Map([[name, name === cluster.asked ? session.conninfo : voter.conninfo]]));
   try {
     const answer = await nodes.probe(name, 'test-page', inquiryMark + newToken(), withinMs);
-    if (answer === null) return 'its worker did not answer; one before 0.8.0 sends no test alert';
+    if (answer === null) return 'its worker did not answer';
     return answer.verdict === 'ready' ? null : answer.detail;
   } catch (error) {
     return maskedMessageOf(error);

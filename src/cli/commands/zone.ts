@@ -15,7 +15,7 @@ import {
 import { syncModeOf } from '../../cluster/polls/durability.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { syncSetOf } from '../../cluster/polls/sync-set.js';
-import { needsTwoZones, nodesIgnoringZones, usesAutoSync } from '../../cluster/polls/zones.js';
+import { needsTwoZones, nodesUnawareOfZones, usesAutoSync } from '../../cluster/polls/zones.js';
 import { printZones, setZone } from '../../cluster/requests/zones.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
 import { replicaNamed } from '../../core/model/replicas.js';
@@ -73,7 +73,7 @@ async function settled(session: Session): Promise<ClusterPoll | null> {
 function isSettled(cluster: ClusterPoll): boolean {
   const { registry } = cluster;
   const { syncNeeded } = registry;
-  if (holdsCommits(cluster) || nodesIgnoringZones(cluster).length > 0) return false;
+  if (holdsCommits(cluster) || nodesUnawareOfZones(cluster).length > 0) return false;
   if (!usesAutoSync(cluster, registry.master ?? '') || syncNeeded === 0) return true;
   const inForce = parseStandbyNames(masterOf(cluster)?.observation.names ?? '');
   const isApplied = inForce.kind === 'parsed' && inForce.value.needed === syncNeeded;

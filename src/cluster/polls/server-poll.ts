@@ -121,11 +121,11 @@ export interface Answered {
   readonly replayedAgeMs: number | null;
   /** The server's pg_keeper.* settings. The worker's flags and environment may override them. */
   readonly keeperSettings: Readonly<Record<string, string | null>>;
-  /** The settings that the worker reports. Null without a worker, or with one of an older release. */
+  /** The settings that the worker reports. Null without a worker. */
   readonly workerSettings: ShownSettings | null;
   /** What the worker reports. Null without a worker, and if it uses the defaults. */
   readonly durability?: Durability | null;
-  /** Null without a worker, with one of an older release, and while zones are not in use. */
+  /** Null without a worker, and while zones are not in use. */
   readonly zoneMode?: ZoneMode | null;
   /** synchronous_standby_names in the operator's files; null = none. Read on a master or with zones, if the role may. */
   readonly configuredNames?: string | null | undefined;
@@ -141,7 +141,7 @@ export interface Answered {
   readonly overloaded?: readonly Omit<WorkerSession, 'silentMs'>[];
   /**
    * Why this standby does not stream, as its worker reports it: one line, without passwords or control characters.
-   * Null without a worker, with one of an older release, and until the worker has found an error. The worker
+   * Null without a worker, and until the worker has found an error. The worker
    * withdraws it a few seconds after the stream is back.
    */
   readonly streamingError?: string | null;
@@ -152,13 +152,13 @@ export interface Answered {
   /** What `pgkeeper run` was given on this node, and has not applied. */
   readonly unapplied?: readonly Unapplied[];
   readonly missingPools?: readonly MissingPool[];
-  /** Null while the worker has nothing to report on the room for WAL, and with one of an older release. */
+  /** Null while the worker has nothing to report on the room for WAL. */
   readonly walSpace?: WalSpace | null;
   /** The settings whose new values need a restart of the server. */
   readonly pendingRestart?: readonly string[];
   /** Read only if the worker reports a loss, or if a new list of libraries waits for a restart. */
   readonly lostLines?: LostLines | null | undefined;
-  /** The loaded commit gate's version: 1 before 0.5.0, then 2, 3, 4, and 5 from 0.8.0 on. Null without the gate. */
+  /** The loaded commit gate's version. Null without the gate. */
   readonly gateVersion?: number | null;
   /** `command` is restore_command, and may hold a secret. */
   readonly restore?: { readonly command: string; readonly gateGuards: boolean };

@@ -26,8 +26,8 @@ export function needsTwoZones(cluster: ClusterPoll, master: string | null): bool
   return hasZones(registry) && registry.syncWished > 0 && zoneModeOfNode(cluster, master ?? '') === 'strict';
 }
 
-/** The nodes whose running worker is of a release that ignores zones. Empty unless a node has a zone. */
-export function nodesIgnoringZones(cluster: ClusterPoll): readonly string[] {
+/** The nodes whose running worker has not noticed the first zone yet. */
+export function nodesUnawareOfZones(cluster: ClusterPoll): readonly string[] {
   return answeringNodes(cluster)
     .filter(
       ({ poll: { zoneMode, observation } }) => !zoneMode && hasZones(observation.registry ?? { nodes: [] }),

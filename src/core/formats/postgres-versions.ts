@@ -108,9 +108,6 @@ export const conflictSlot = 'pg_conflict_detection';
 export const isConflictSlotSql = `(slot_name = '${conflictSlot}' and ${serverMajorSql} >= ${since.conflictDetectionSlot})`;
 export const isRepackSlotSql = `(temporary and slot_name ~ '^pg_repack_[0-9]+$' and ${serverMajorSql} >= ${since.repackSlots})`;
 
-/** Only there do the signal handlers of a gate before 0.8.0 and of another library call each other without end (P51). */
-export const olderGateCanCrash = (major: number): boolean => major === 17;
-
 /** In these versions a standby can hold a logical slot, but the server does not copy it there. */
 export const workersCopyLogicalSlots = (major: number): boolean =>
   major >= since.decodingOnStandbys && major < since.failoverSlots;

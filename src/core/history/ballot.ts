@@ -10,7 +10,7 @@
  *     In addition, the WAL that it already has on timeline 2 belongs to the promotion for epoch 5.
  *   pgkeeper:7@2:5@03:6@0:1766600000000
  *     In addition, the server started at that time (ms since 1970) was asked to promote for epoch 6, and may
- *     create timeline 3 at any moment. Zeros mark these parts, so that older workers can still parse them.
+ *     create timeline 3 at any moment. Zeros mark these parts.
  */
 import { keywordOf } from '../formats/conninfo.js';
 import { memoize } from '../formats/memoize.js';

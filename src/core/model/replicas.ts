@@ -4,7 +4,7 @@ import type { Registry, Replica, Voter } from './types.js';
 
 const none: readonly Replica[] = [];
 
-/** The list is part of one node's entry, because workers of 0.2.0 would give an entry of its own a vote. */
+/** The list is part of one node's entry, which is the stored format of cluster_state.nodes. */
 export function replicasOf(registry: Registry | null): readonly Replica[] {
   return registry?.nodes.find(({ replicas }) => replicas !== undefined)?.replicas ?? none;
 }

@@ -1,8 +1,8 @@
 /**
  * Zones: groups of voters that can be lost together, such as data centres. Pure.
  *
- * Zones are read from the registered nodes only. A worker of 0.4.0 copies them into the voters, where they go
- * stale. A node without a zone counts as in the master's zone, so it never stands for a second one.
+ * Zones are read from the registered nodes only. A stored cluster state may have stale copies in its
+ * voters. A node without a zone counts as in the master's zone, so it never stands for a second one.
  */
 import type { SyncState } from './effects.js';
 import type { CoreSettings, Registry } from './types.js';

@@ -87,7 +87,7 @@ export interface SlotNode {
   readonly manages: boolean;
   /**
    * Every other node that this worker has seen has this node's slot. Only then does this node use it. Otherwise a node
-   * that creates no slots (an older release, or manage_slots off) could become master, and re-point a standby
+   * that creates no slots (manage_slots off) could become master, and re-point a standby
    * whose primary_slot_name does not exist there.
    */
   readonly isEverywhere: boolean;

@@ -11,7 +11,6 @@ export interface PublishedFinding {
   readonly topic: string;
   readonly message: string;
   readonly fix: string;
-  /** Workers before 0.8.0 leave out this key and the next two. */
   readonly code?: string;
   readonly subject?: string;
   /** Planned work explains it. */

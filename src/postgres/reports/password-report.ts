@@ -30,7 +30,7 @@ export function formatPasswordReport(report: PasswordReport): string {
 export const passwordReportSql = `(select case a.state when 'disabled' then 'select' else a.query end from pg_stat_activity a
     where a.application_name like 'pgkeeper host password-%' and ${isWorkerSql} order by a.backend_start desc limit 1)`;
 
-/** Null unless the host is prepared. A worker of 0.6.0 gives no details, and nor does a server without track_activities. */
+/** Null unless the host is prepared. A server without track_activities gives no details. */
 export function parsePasswordReport(statement: string | null): PasswordReport | 'no-details' | null {
   if (statement === null) return null;
   if (statement === 'select') return 'no-details';

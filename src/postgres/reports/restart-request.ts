@@ -38,14 +38,13 @@ export interface RestartAnswer {
   readonly detail: string;
 }
 
-/** Begins the token of a probe that no request follows. Older workers answer it like any probe. */
+/** Begins the token of a probe that no request follows. */
 export const inquiryMark = '00000000';
-/** The detail of a probe that has found no fault. Workers up to 0.6.0 check less, and say `ready`. */
+/** The detail of a probe that has found no fault. */
 export const verifiedDetail = 'verified';
 
 type RemarkLevel = 'warning' | 'note';
 
-/** Commands up to 0.6.0 ignore the remark. */
 export function readyWith(level: RemarkLevel, remark: string): RestartAnswer {
   return { verdict: 'ready', detail: `${level}: ${remark}` };
 }

@@ -16,7 +16,7 @@ export interface StartFailure {
   readonly isEmpty?: boolean;
 }
 
-/** Begins the error of an empty node. Commands of release 0.6.0 print it as text. */
+/** Begins the error of an empty node. */
 const emptyMark = 'it is empty: ';
 
 /** The error comes last, because track_activity_query_size may cut the comment. */

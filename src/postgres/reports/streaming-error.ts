@@ -4,7 +4,6 @@
  * The comment is in base64, which passes every server encoding.
  */
 import type pg from 'pg';
-import { noServer } from '../../core/detection/following.js';
 import { oneLine } from '../../text/one-line.js';
 import { queryWithTimeout } from '../client/connect.js';
 import { isWorkerSql } from '../client/worker-role.js';
@@ -23,8 +22,8 @@ export const streamingErrorSql = `(select substring(a.query from '^select -- ([A
     where a.application_name = '${streamingErrorSession}' and a.query like 'select -- %' and ${isWorkerSql}
     order by a.backend_start desc limit 1)`;
 
-/** track_activity_query_size may have cut the comment. A worker of 0.4.0 also reports our dummy host as an error. */
+/** track_activity_query_size may have cut the comment. */
 export function parseStreamingError(comment: string | null): string | null {
   const error = oneLine(Buffer.from(comment ?? '', 'base64').toString());
-  return error === '' || error.includes(noServer) ? null : error;
+  return error === '' ? null : error;
 }

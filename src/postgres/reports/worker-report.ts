@@ -108,14 +108,14 @@ export interface WorkerReport {
   /** Why the last of several elections in a row has failed. */
   readonly electionError?: string | undefined;
   readonly proxyGaps?: readonly ProxyGap[];
-  /** Undefined if the worker is older than 0.9.0, or the report has no room. */
+  /** Undefined if the report has no room. */
   readonly heardProxies?: HeardProxies | undefined;
   readonly unreached?: readonly UnreachedNode[];
   readonly slowLookup?: SlowLookup | undefined;
   readonly lostSocket?: LostSocket | undefined;
   /** On a master: a node that a forced failover or a take-over has removed, and that answers as master too. */
   readonly formerMaster?: { readonly name: string; readonly address: string } | undefined;
-  /** Null if no backup setting is set. Undefined if the worker does not know yet, or is older than 0.7.0. */
+  /** Null if no backup setting is set. Undefined if the worker does not know yet. */
   readonly backup?: BackupReport | null | undefined;
   /** Only a master has it. */
   readonly restore?: RestoreReport | undefined;
@@ -126,7 +126,7 @@ export interface WorkerReport {
   readonly failures: readonly LoginFailure[];
   /** Only those that are near. */
   readonly endDates: readonly EndDate[];
-  /** Why the HTTP listener is closed, or '' if it is open. Undefined if the worker has tried none, or is older than 0.5.0. */
+  /** Why the HTTP listener is closed, or '' if it is open. Undefined if the worker has tried none. */
   readonly listenerError?: string | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * How commands learn a worker's zone_mode, and that it knows zones at all: one of 0.4.0 does not. While a node has
- * a zone or the mode is strict, the worker keeps a session of this name on the local server.
+ * How commands learn a worker's zone_mode. While a node has a zone or the mode is strict, the worker keeps a session of
+ * this name on the local server.
  */
 import { isWorkerSql } from '../client/worker-role.js';
 

@@ -44,8 +44,8 @@ export function takenOver(
 }
 
 /**
- * Moves the system identifier into the last promotion. Workers of 0.4.0 and older know no drill, but take a cluster
- * state without an identifier for none. So they neither fence their server for it nor follow it.
+ * Moves the system identifier into the last promotion. The workers of the first site take a cluster state without an
+ * identifier for none, so they neither fence their server for it nor follow it.
  */
 const declareDrillSql = sql`update pgkeeper.cluster_state set system_identifier = null,
   promotions = jsonb_set(promotions, '{-1,drill}', to_jsonb(system_identifier)) where system_identifier is not null`;

@@ -34,7 +34,6 @@ const retryMs = 250;
 const aheadMs = 1500;
 const startTimeoutMs = 5000;
 const endTimeoutMs = 500;
-const answerTimeoutMs = 3000;
 /** A deadline that is nearer than this is extended at once. */
 const urgentMs = 2000;
 
@@ -57,8 +56,6 @@ export class GuardLink implements Guard {
   #secret = '';
   /** Where the socket is connected, until `#endOtherGuards` has run. */
   #unchecked: { readonly name: string; readonly address: string } | null = null;
-  /** Since when the guard of an earlier worker has not answered that it knows permits. */
-  #answer: { readonly awaitedSince: number } | 'not-asked' | 'settled' = 'not-asked';
 
   constructor(options: GuardLinkOptions) {
     this.#options = options;
@@ -75,7 +72,6 @@ export class GuardLink implements Guard {
     if (!mayWait) this.#sendDeferred();
     this.#last = order;
     this.#endOtherGuards();
-    if (this.#replacesOlderGuard(order)) return;
     if (this.#socket !== null && mayWait) {
       // A write wakes the guard, which then takes the CPU on a busy host. So the renewals are sent first.
       this.#deferred ??= setImmediate(() => this.#sendDeferred());
@@ -111,23 +107,6 @@ export class GuardLink implements Guard {
       else socket.end(this.#encoded({ kind: 'stand-down' }));
       setTimeout(resolve, endTimeoutMs);
     });
-  }
-
-  /**
-   * A guard of release 0.6.0 outlives the upgrade of its worker, and would kill a server that has a permit. It exits
-   * once it is stood down and alone, and a new one then starts. The commit gate protects the moment in between.
-   */
-  #replacesOlderGuard(order: GuardOrder): boolean {
-    const socket = this.#socket;
-    if (socket === null || this.#child !== null || this.#answer === 'settled') return false;
-    if (order.kind !== 'end-at' || !order.proven || order.sparing === undefined) return false;
-    if (this.#answer === 'not-asked') this.#answer = { awaitedSince: performance.now() };
-    if (performance.now() - this.#answer.awaitedSince < answerTimeoutMs) return false;
-    this.#answer = 'settled';
-    this.#options.log('replacing the guard of an earlier release');
-    this.#sendDeferred();
-    socket.end(this.#encoded({ kind: 'stand-down' }));
-    return true;
   }
 
   /**
@@ -178,9 +157,8 @@ export class GuardLink implements Guard {
       if (this.#last !== null && this.#last.kind !== 'unchanged') socket.write(this.#encoded(this.#last));
       this.#endOtherGuards();
     });
-    socket.on('data', () => {
-      this.#answer = 'settled';
-    });
+    // Without a reader, the guard's answer would hold back 'close'.
+    socket.resume();
     // 'close' follows every error.
     socket.on('error', () => undefined);
     socket.once('close', () => {

@@ -37,10 +37,7 @@ export type GuardMessage =
     }
   | { readonly kind: 'stand-down' };
 
-/**
- * A guard's only message: its answer to the first order with `sparing` on a connection. The workers of releases before
- * 0.7.0 never read from that socket, so they get none.
- */
+/** A guard's only message: its answer to the first order with `sparing`. A worker of 0.9.0 replaces a guard that gives none. */
 export const sparesAnswer = 'spares\n';
 
 /** `nowMs` is the worker's performance.now(). The deadline is converted to CLOCK_MONOTONIC for the guard. */

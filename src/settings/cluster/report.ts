@@ -15,7 +15,7 @@ export interface Verdict {
   readonly problems: readonly string[];
   /** What the worker would run with. Null if there are problems. */
   readonly timing: Timing | null;
-  /** Why the worker cannot pause each pool of `proxy-config` that the change names, or null. A worker of 0.4.0 leaves it out. */
+  /** Why the worker cannot pause each pool of `proxy-config` that the change names, or null. */
   readonly pools?: Readonly<Record<string, string | null>>;
 }
 
@@ -29,7 +29,7 @@ export interface SetReport {
   readonly overridden: Readonly<Record<string, string>>;
   /** Why the other changes are not applied. */
   readonly problems: readonly string[];
-  /** Missing in the report of a 0.3.0 worker, which ignores `pgkeeper hba`. */
+  /** `pgkeeper hba` of 0.9.0 refuses a worker without it. */
   readonly knowsHba?: true;
   /** Missing in the report of a worker before 0.10.0, which does not fetch the HTTP token. */
   readonly keepsToken?: true;

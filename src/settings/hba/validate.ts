@@ -58,12 +58,12 @@ export async function validateRules(
     ({ removed, own }) =>
       `${own.place} still admits clients of the removed rule "${ruleText(removed)}"; to keep them out, share that rule with the method reject`,
   );
-  // The command adds the pools' rules, but not before release 0.9.0. A pool passes every method that takes a password.
+  // A pool passes every method that takes a password.
   const ofPools = broken(
     (await poolLogins(server, consoles)).filter(
       (login) => !possibleRules(after, login, around).every((rule) => rule !== null && takesPassword(rule)),
     ),
-  ).map((text) => `${text}, which a pool needs; pgkeeper hba of release 0.9.0 or later keeps that login`);
+  ).map((text) => `${text}, which a pool needs`);
   const clients = clientLogins([...server.clients, ...(await poolClients(node.client, server, consoles))]);
   const pause = pacer();
   const lost = new Map<KnownLogin, readonly string[]>();

@@ -82,7 +82,7 @@ export async function readServerLines(client: pg.Client): Promise<ServerLines | 
   return { running, files: { dataDirectory, configFile, text, entries }, record };
 }
 
-/** Workers before 0.9.0 keep no record. The running server still knows the settings that need a restart. */
+/** Until a worker has written its record, the running server still knows the settings that need a restart. */
 function recordOfRunning({ fromFiles }: Running, nodeName: string): LineRecord {
   const lines = Object.entries({ ...fromFiles, [nodeNameSetting]: nodeName });
   return {

@@ -5,10 +5,12 @@
 
 import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { pollUntil } from '../../poll-until.js';
 import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
+import { workerRuns } from '../../process/single-worker.js';
 import {
   debianUnit,
   installedUnit,
@@ -18,6 +20,7 @@ import {
   unitFolder,
 } from '../../process/systemd/installed-units.js';
 import { canRun, folderOfUnit, secondUnits, unitsStarting } from '../../process/systemd/starting-units.js';
+import { recordFileName } from '../../settings/lost-lines/record.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { runtimePath } from '../../terminal/runtime-path.js';
@@ -59,6 +62,7 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
   if (options.unit !== undefined && directories.length > 1)
     throw refused('--unit names the unit of one server, and this host has several', ['Add -D DIR.']);
   const target = options.newBin === undefined ? null : newInstallation(resolve(options.newBin));
+  for (const path of directories) await refuseOldWorker(path);
   const plans: Services[] = [];
   for (const path of directories) plans.push(await planFor(path, options.unit, target));
   const isPrepared = plans.some(({ files }) => [...files.keys()].some(isUpgradeUnit));
@@ -92,6 +96,22 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
     );
   else printStderr('pgkeeper check names each server that still needs a restart to run inside its unit');
   return exitCodes.done;
+}
+
+/** An installation from npm or the tarball has no other step that could refuse before the worker is replaced. */
+async function refuseOldWorker(dataDirectory: string): Promise<void> {
+  if (!(await workerRuns(dataDirectory)) || (await runningPostmaster(dataDirectory)) === null) return;
+  // Since 0.9.0, a worker writes this file as soon as its server answers.
+  const hasRecord = (): boolean => existsSync(join(dataDirectory, recordFileName));
+  if (await pollUntil({ everyMs: 250, timeoutMs: 10_000 }, hasRecord)) return;
+  throw refused(
+    `the worker of ${dataDirectory} seems to be of pgkeeper 0.8.0 or older; nothing was changed`,
+    [
+      'A running cluster can take this release only from 0.9.0 on. Do not restart the worker: install 0.9.0 first.',
+      'Or stop the whole cluster: docs/upgrade.md, "From 0.8.0 or older".',
+      'If the worker is newer, it cannot read its server. pgkeeper check says why.',
+    ],
+  );
 }
 
 function installedDirectories(): readonly string[] {

@@ -21,7 +21,7 @@ export async function refuseOpenPasswordChange(
   const report = parsePasswordReport(row?.statement ?? null);
   if (row === undefined || report === null || password === undefined) return;
   const voters = [...nodes, ...row.witnesses];
-  // A master's worker of 0.6.0 has the old password for a new server until the replicas have the new one too.
+  // Without details, any server may still have the old password.
   const needed = (
     report === 'no-details'
       ? [...voters, ...replicas]

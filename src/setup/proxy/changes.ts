@@ -33,7 +33,7 @@ import { withoutByteOrderMark } from '../../text/byte-order-mark.js';
 import { consolesOn, registeredCluster } from './inspect.js';
 import { closedListenersOf, hasListenerReports, usualListener } from './nodes.js';
 
-/** A worker reports its listener a few seconds after a reload. One of an older release never does. */
+/** A worker reports its listener a few seconds after a reload. */
 const listenerReportMs = 15_000;
 
 export function consoleAt({ host, port }: Endpoint): string {
@@ -161,7 +161,7 @@ export class ClusterChanges {
     const obstacles = byMessage(nodes, ({ away, report }) => {
       if (away !== null) return [`the node ${away}`];
       const problem = report?.trial?.pools?.[place];
-      if (problem === undefined) return ['the worker is older than release 0.5.0; upgrade pgkeeper there'];
+      if (problem === undefined) return ['the worker has not tried the pool; see its log'];
       return problem === null ? [] : [problem];
     });
     if (obstacles.length === 0) await this.set(consolesSetting, value);

@@ -10,7 +10,6 @@ import { localConninfo } from '../../process/data-directory.js';
 import { moveEntry } from '../../process/files/durable.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { lastBinDirectory } from '../../process/start-configuration.js';
-import { shellWord } from '../../terminal/command-advice.js';
 import { askYesNo } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
@@ -263,10 +262,6 @@ async function configure(
     command: one.command === null ? null : maskConninfo(one.command),
   }));
   node.foreignServers = shownServers(restored.foreignServers ?? [], addresses);
-  const hosts = [ready.place.host, ...ready.place.addresses];
-  const replaced = (restored.oldReplicas ?? []).filter(
-    ({ host, port }) => hosts.includes(host) && port === String(ready.port),
-  );
   const { entries } = directoryAt(dataDirectory).contents;
   const isZoneStrict = lastValue(entries, 'pg_keeper.zone_mode')?.toLowerCase() === 'strict';
   node.warnings = [
@@ -274,10 +269,6 @@ async function configure(
     ...(restored.doubts ?? []),
     ...warnings,
     ...(isZoneStrict ? [strictAfterNewStart(options.name)] : []),
-    ...replaced.map(
-      ({ name }) =>
-        `this node has the address of the old replica ${name}. A worker of release 0.4.0 that can log in here may take it for a take-over, and fence its master. If the old cluster runs, run there: pgkeeper del-replica ${shellWord(name)}`,
-    ),
   ];
 }
 

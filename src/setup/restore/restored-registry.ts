@@ -34,9 +34,8 @@ export interface RestoredRegistry {
   readonly subscriptions: readonly Subscription[];
   /** A record of release 0.9.0 lacks this. */
   readonly disconnectedServers?: readonly DisconnectedServer[];
-  /** Those that stay connected. A record of release 0.4.0 lacks this and `oldReplicas`. */
+  /** Those that stay connected. A record of release 0.4.0 lacks this. */
   readonly foreignServers?: readonly ForeignServer[];
-  readonly oldReplicas?: readonly OldReplica[];
   /** A record of release 0.8.0 lacks this and `oldAddresses`. */
   readonly oldNodes?: readonly OldNode[];
   /** The same nodes, with their conninfos. Those have no password. */
@@ -45,12 +44,6 @@ export interface RestoredRegistry {
   readonly wasAsynchronous?: boolean;
   readonly hasChecksums: boolean;
   readonly notes: readonly string[];
-}
-
-export interface OldReplica {
-  readonly name: string;
-  readonly host: string;
-  readonly port: string;
 }
 
 type ConninfoOf = (dbname: string) => string;
@@ -69,7 +62,6 @@ export async function resetRegistry(
   const found: string[] = [];
   const disconnectedServers: DisconnectedServer[] = [];
   const foreignServers: ForeignServer[] = [];
-  const oldReplicas: OldReplica[] = [];
   const oldNodes: (OldNode & KnownNode)[] = [];
   const lost: string[] = [];
   const wishes: string[] = [];
@@ -77,9 +69,7 @@ export async function resetRegistry(
     await withSession(conninfoOf(name), async ({ client }) => {
       if (isCopy) disconnectedServers.push(...(await disconnectForeignServers(client)));
       else foreignServers.push(...(await readForeignServers(client)));
-      const replicas = await removeMembers(client, lost, oldNodes, wishes);
-      if (replicas !== null) found.push(name);
-      oldReplicas.push(...(replicas ?? []));
+      if (await removeMembers(client, lost, oldNodes, wishes)) found.push(name);
     });
   const dbname = found.includes(login.dbname) ? login.dbname : (found[0] ?? login.dbname);
   if (!databases.includes(dbname))
@@ -118,7 +108,6 @@ export async function resetRegistry(
       subscriptions,
       disconnectedServers,
       foreignServers,
-      oldReplicas,
       oldNodes: oldNodes.map(({ name, zone }) => ({ name, zone })),
       oldAddresses: oldNodes.flatMap(({ name, conninfo }) =>
         parseConninfo(conninfo).kind === 'problem'
@@ -184,17 +173,17 @@ async function removeMembers(
   lost: string[],
   nodes: (OldNode & KnownNode)[],
   wishes: string[],
-): Promise<readonly OldReplica[] | null> {
+): Promise<boolean> {
   // The owner of a database can create that schema. This superuser's session must not run its functions.
   const { rows } = await client.query<{ name: string }>(
     `select c.relname as name from pg_class c join pg_namespace n on n.oid = c.relnamespace
      join pg_roles r on r.oid = n.nspowner where n.nspname = 'pgkeeper' and c.relkind = 'r' and r.rolsuper`,
   );
-  if (rows.length === 0) return null;
+  if (rows.length === 0) return false;
   const { kind } = await installedSchema(
     async (sql) => (await client.query<Record<string, unknown>>(sql)).rows,
   );
-  if (kind !== 'extension' && kind !== 'migration') return null;
+  if (kind !== 'extension' && kind !== 'migration') return false;
   lost.push(
     ...(await readLostChoices(
       client,
@@ -208,26 +197,10 @@ async function removeMembers(
   nodes.push(...(await client.query<OldNode & KnownNode>(nodesSql)).rows);
   const state = await client.query<{ sync_wish: string }>('select sync_wish from pgkeeper.cluster_state');
   wishes.push(...state.rows.map((row) => row.sync_wish));
-  const replicas = rows.some(({ name }) => name === 'replica_info')
-    ? (
-        await client.query<{ name: string; conninfo: string }>(
-          'select name, conninfo from pgkeeper.replica_info',
-        )
-      ).rows
-    : [];
   const statements = rows.flatMap(({ name }) => (Object.hasOwn(resets, name) ? [resets[name]] : []));
   // The triggers would refuse these changes, which only a running cluster must be protected from.
   await client.query(['set session_replication_role = replica', ...statements].join('; '));
-  return replicas.flatMap(({ name, conninfo }) => {
-    const parsed = parseConninfo(conninfo);
-    if (parsed.kind === 'problem') return [];
-    const { keywords } = parsed;
-    return {
-      name,
-      host: keywords.get('hostaddr') ?? keywords.get('host') ?? '',
-      port: keywords.get('port') ?? '5432',
-    };
-  });
+  return true;
 }
 
 /** Workers run with the objects of an older release too, so a failure is only a note. */

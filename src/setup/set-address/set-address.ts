@@ -272,8 +272,7 @@ async function progressOf(local: Local, changes: readonly AddressChange[]): Prom
   const sight = await lookAt(local);
   const isKnownTo = ({ registry, notice }: ServerState): boolean =>
     notice !== null || (registry !== null && !changes.some((one) => isOpen(one, registry)));
-  if (!isKnownTo(sight))
-    return 'the worker on this host has not taken them; it must be of release 0.5.0 or newer';
+  if (!isKnownTo(sight)) return 'the worker on this host has not taken them; see its log';
   const waiting: Outcome['waiting'][number][] = [];
   let masters: Registry | null = null;
   for (const { server, proof } of await proofsOf(local, sight, changes)) {

@@ -79,7 +79,6 @@ export async function inspectCluster(
   );
   const findings = joinFindings([
     { warnings: switchedOff },
-    { problems: releaseProblems(reports) },
     { problems: [...upgradeObstacles(cluster, master), ...archiveProblems, ...versionProblems(reports)] },
     { problems: byNodes(reports, 'problems'), warnings: byNodes(reports, 'warnings') },
     { problems: options.acceptDataLoss === true ? [] : byNodes(reports, 'losses').map(withConsentAdvice) },
@@ -141,7 +140,7 @@ async function reportOf({ name, conninfo }: Voter, id: string): Promise<HostRepo
       if (report?.id === id) return report;
       hasAnswered ||= (await readAnswer(client, id)) !== null;
       if (!hasAnswered && performance.now() > since + answerWithinMs)
-        return failed('the worker does not answer; start it, or upgrade pgkeeper there to 0.5.0 or later');
+        return failed('the worker does not answer; start it');
     }
     return failed('the check has not ended within an hour');
   };
@@ -158,16 +157,6 @@ function byNodes(reports: readonly HostReport[], kind: keyof Findings): readonly
     const names = reports.filter((report) => report[kind]?.includes(message)).map(({ node }) => node);
     return `on ${names.join(', ')}: ${message}`;
   });
-}
-
-/** A worker of 0.4.0 does not prove that linked files are unchanged, and loses the position of subscriptions. */
-export function releaseProblems(reports: readonly HostReport[]): readonly string[] {
-  return reports
-    .filter(({ version, provesLinks }) => version !== undefined && provesLinks !== true)
-    .map(
-      ({ node }) =>
-        `the worker of ${node} runs pgkeeper 0.4.0, whose major upgrade can damage standbys and subscriptions; upgrade pgkeeper there, and restart the worker`,
-    );
 }
 
 function versionProblems(reports: readonly HostReport[]): readonly string[] {

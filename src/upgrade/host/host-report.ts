@@ -17,8 +17,6 @@ export interface CheckInput {
   readonly cloneCommand: string;
   /** The flag or variable that sets bin_directory for the worker, or null. */
   readonly binDirectoryFrom: string | null;
-  /** A worker of 0.4.0 passes none. It starts the check of whatever release is installed by now. */
-  readonly provesLinks?: true;
 }
 
 export interface Findings {
@@ -35,7 +33,7 @@ export interface HostReport extends Findings {
   /** The version of the new programs. */
   readonly version?: string;
   readonly archive?: Archive;
-  /** As master, this worker proves that the linked files are unchanged. A worker of 0.4.0 does not. */
+  /** `pgkeeper upgrade` of 0.9.0 refuses a worker without it. */
   readonly provesLinks?: boolean;
   /** The settings that read backups or WAL of the old version, with their values. */
   readonly readers?: Readonly<Record<string, string>>;

@@ -76,10 +76,6 @@ const clusterPath = new RegExp(`^(${postgresFolders.join('|')})(/(?!\\.\\.(/|$))
 /** Builds the new cluster of a standby, and flushes it. The old cluster is not changed. */
 export async function linkStandby(clusters: Clusters, master: MastersFiles): Promise<void> {
   const { folders, files, relations, lengths } = master.manifest;
-  if (lengths === undefined)
-    throw new Error(
-      "the master's worker is of release 0.4.0, which does not prove that its files are unchanged",
-    );
   await forEachInSlices([...folders, ...files.map(([path]) => path), ...relations.flat()], (path) => {
     if (!clusterPath.test(path)) throw new Error(`the master's list has the path ${path}`);
   });

@@ -19,8 +19,8 @@ export interface Manifest {
   readonly files: readonly (readonly [path: string, bytes: number])[];
   /** The old and the new path of each relation, without fork and segment. */
   readonly relations: readonly (readonly [from: string, to: string])[];
-  /** The length of each relation's main fork, in the same order. A worker of 0.4.0 sends none. */
-  readonly lengths?: readonly number[];
+  /** The length of each relation's main fork, in the same order. */
+  readonly lengths: readonly number[];
 }
 
 interface Stamp {

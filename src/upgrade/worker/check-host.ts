@@ -80,11 +80,7 @@ export async function runHostCheck(): Promise<ExitCode> {
 }
 
 /** Throws if this host cannot be upgraded to it. */
-function readTarget({ plan: { newBin }, dataDirectory, provesLinks }: CheckInput): PostgresInstallation {
-  if (provesLinks !== true)
-    throw new Error(
-      'the worker still runs pgkeeper 0.4.0, and a later release is installed; restart the worker',
-    );
+function readTarget({ plan: { newBin }, dataDirectory }: CheckInput): PostgresInstallation {
   const advice = 'install the new version there on every host';
   const target = readAnyInstallation(newBin, (message) => new Error(`${message}; ${advice}`));
   const major = readDataMajor(dataDirectory);

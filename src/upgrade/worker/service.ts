@@ -177,7 +177,6 @@ export class UpgradeService {
         cloneCommand,
         binDirectoryFrom,
         dataDirectory: this.#data,
-        provesLinks: true,
       };
       const result = await runProgram(runtimePath(), [process.argv[1] ?? '', 'upgrade-check'], {
         timeoutMs: null,

@@ -51,14 +51,14 @@ describe('a cluster of 0.5.0', { concurrency: false, skip: release === null && '
   });
 
   cluster.step('keeps all three in an upgrade', async () => {
-    await cluster.run(master, 'pause');
-    for (const { worker } of cluster.nodes.toReversed()) {
-      await worker.stop();
+    await cluster.run(master, 'stop', '--yes');
+    for (const { worker } of cluster.nodes.toReversed()) await worker.stop();
+    for (const { worker } of cluster.nodes) {
       worker.program = program;
       worker.start();
     }
+    await cluster.run(master, 'start', '-D', master.server.dataDirectory);
     await cluster.run(master, 'migrate');
-    await cluster.run(master, 'resume', '--timeout', '60s');
     await cluster.untilSettled('n1');
     assert.match(await cluster.run(master, 'set'), /work_mem +7MB( +applied){3}/);
     assert.match(await cluster.run(master, 'hba'), /host all first/);
@@ -67,15 +67,6 @@ describe('a cluster of 0.5.0', { concurrency: false, skip: release === null && '
       assert.equal(readFileOrEmpty(join(server.dataDirectory, 'pgkeeper.archive')), 'on\n');
       assert.ok(!existsSync(join(server.dataDirectory, noArchiveFile)));
     }
-  });
-
-  cluster.step('its set and hba still work', async () => {
-    master.worker.program = released;
-    await store('9MB', 'second');
-    master.worker.program = program;
-    await assertEverywhere('work_mem', '9MB');
-    for (const { server } of cluster.nodes)
-      assert.match(readFileOrEmpty(join(server.dataDirectory, 'pg_hba.conf')), /all second/);
   });
 
   cluster.step('the command that check prints ends the reading', async () => {

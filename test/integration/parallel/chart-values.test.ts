@@ -104,8 +104,7 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       ['{access: restricted, image: {tag: 0.9.0}}', /Change image.tag/],
       ['tls: {required: true}', /Set tls.existingSecret/],
       ['tls: {verifyNodes: true}', /Set tls.existingSecret/],
-      ['{tls: {verifyNodes: true, existingSecret: a}, image: {tag: 0.4.0}}', /Change image.tag/],
-      ['{pooler: {enabled: true}, image: {tag: 0.4.0}}', /pooler.enabled needs an image/],
+      ['image: {tag: 0.8.0}', /needs an image of pgkeeper 0.9.0 or later/],
       ['pooler: {settings: {pool_mode: session}}', /The chart sets pool_mode itself/],
       ['backup: {enabled: true}', /need a repository/],
       ['backup: {options: {repo1-cipher-pass: x}}', /PGBACKREST_REPO1_CIPHER_PASS/],
@@ -228,19 +227,10 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(claims(empty), claims(usual));
   });
 
-  test('the limit of the slots follows the volume, and only an image of 0.4.0 gets it from the size', () => {
+  test('the limit of the slots follows the volume', () => {
     const rendered = new RenderedChart('persistence: {size: 1.5Ti}');
     assert.doesNotMatch(rendered.file('postgresql.conf'), /max_slot_wal_keep_size/);
     assert.equal(rendered.variables('postgres')['PGKEEPER_SLOT_SHARE'], '25');
-    for (const [size, limit] of [
-      ['1.5Ti', 393_216],
-      ['10737418240', 2560],
-      ['"1e10"', 2384],
-    ])
-      assert.match(
-        settingsOf(`{image: {tag: 0.4.0}, persistence: {size: ${size}}}`),
-        new RegExp(`max_slot_wal_keep_size = '${limit}MB'`),
-      );
   });
 
   test('backups get no second schedule', () => {
@@ -306,7 +296,6 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       [{ secretKeyRef: { name: 'passwords', key: 'pgkeeper-password', optional: true } }],
     );
     assert.deepEqual(resources.limits, { memory: '256Mi' });
-    assert.deepEqual(rendered.container('certificate').resources.limits, { memory: '64Mi' });
   });
 
   test('a cloud role, a private CA and a proxy reach the container that runs pgBackRest', () => {
@@ -419,12 +408,6 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
     assert.deepEqual(
       new RenderedChart(allContainers, upgrade, mixed),
       new RenderedChart(allContainers, upgrade),
-    );
-    // An image of 0.4.0 gets no variable that it does not know.
-    const values = allContainers.replace(backup, '');
-    assert.deepEqual(
-      new RenderedChart(`${values}image: {tag: 0.4.0}`).variables('postgres'),
-      new RenderedChart(values, [], released).variables('postgres'),
     );
   });
 });

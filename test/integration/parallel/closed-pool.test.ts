@@ -1,4 +1,4 @@
-/** Real workers close a pool whose files release 0.8.0 has written. The first master's worker is of 0.8.0 too. */
+/** Real workers close a pool whose files the last release has written. The first master's worker is of that release too. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,11 +12,11 @@ import { ConfiguredProxy } from '../../support/configured-proxy.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { PooledWriter } from '../../support/pgbouncer.js';
 import { writeByUri } from '../../support/pool-uri.js';
-import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
+import { lastRelease, ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { installation } from '../../support/setup-host.js';
 import { whyMissing } from '../../support/shipped-config.js';
 
-const released = ReleasedProgram.build('0.8.0');
+const released = ReleasedProgram.build(lastRelease);
 after(() => released?.end());
 
 /** Both pools are on the host of n2. Without n3's vote, the old worker of n1 could not hand over to a newer one. */
@@ -26,7 +26,7 @@ describe('a closed pool in a cluster', {
   concurrency: false,
   skip:
     whyMissing('haproxy-13', 'pgbouncer-13') ??
-    (released === null ? 'the history of this repository is not here' : whyNoNodesOf('0.8.0')),
+    (released === null ? 'the history of this repository is not here' : whyNoNodesOf(lastRelease)),
 }, () => {
   const old = released?.path ?? '';
   const settingsOf: Record<string, Record<string, string>> = {};

@@ -1,4 +1,4 @@
-/** `take-over --drill` beside a first site that runs, with one worker of release 0.4.0 there. */
+/** `take-over --drill` beside a first site that runs. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,11 +7,9 @@ import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
-import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { watchForTakeOver } from '../../support/take-over-watch.js';
 
 describe('a declared drill', { concurrency: false }, () => {
-  const released = whyNoNodesOf('0.4.0') ? null : ReleasedProgram.build('0.4.0');
   let sites: FailoverCluster;
 
   before(async () => {
@@ -20,7 +18,6 @@ describe('a declared drill', { concurrency: false }, () => {
 
   after(async () => {
     await sites?.remove();
-    released?.end();
   });
 
   const step = stepsOn(() => sites);
@@ -105,7 +102,6 @@ describe('a declared drill', { concurrency: false }, () => {
     // The worker of r3 now asks the other replicas for a master.
     for (const { server } of site) await server.start();
     const since = Date.now();
-    if (released !== null) sites.node('n1').worker.program = released.path;
     for (const { worker } of site) worker.start();
     const writes = async (): Promise<boolean> =>
       (await Promise.allSettled(site.map(({ server }) => server.query('create table of_site ()')))).some(

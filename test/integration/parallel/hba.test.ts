@@ -10,8 +10,6 @@ import { keeperRole } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { environment, type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
-import { ReleasedProgram } from '../../support/released-program.js';
-import { skipLoudly } from '../../support/skip.js';
 
 describe('pgkeeper hba', { concurrency: false }, () => {
   let three: FailoverCluster;
@@ -173,26 +171,6 @@ describe('pgkeeper hba', { concurrency: false }, () => {
     assert.deepEqual(await admitted('odd #1'), [true, true, false]);
     three.node('n3').worker.start();
     await until('n3 has the rules', async () => (await admitted('odd #1'))[2]);
-  });
-
-  step('the command names a worker of release 0.3.0', async (context) => {
-    const released = ReleasedProgram.build('0.3.0');
-    if (released === null) return skipLoudly(context, 'the history of this repository is not here');
-    const { worker } = three.node('n3');
-    const runAs = async (path: string): Promise<void> => {
-      await worker.stop();
-      worker.program = path;
-      worker.start();
-      await three.cluster.untilSettled('n1');
-    };
-    try {
-      await runAs(released.path);
-      const { code, err } = await give('');
-      assert.match(err, /the worker of n3 runs release 0\.3\.0/);
-      assert.equal(code, 4);
-    } finally {
-      await runAs(program).finally(() => released.end());
-    }
   });
 
   step('the rules survive a failover and a rewind, and an empty input removes them', async () => {

@@ -101,13 +101,6 @@ for (const program of ['haproxy', 'haproxy-13'])
       const asked = until('HAProxy asks', () => a.requests.some(({ check }) => check === 'stepped-down'));
       await Promise.all([assertWaitFor(b), asked.then(() => a.become('dead'))]);
     });
-
-    for (const worker of ['dead', 'old lapsed', 'old starting'] as const)
-      test(`a master of 0.6.0 is not kept: ${worker}`, async (context) => {
-        const { b, lapse, assertWaitFor } = await sceneOf(context, program, 'old master', 'standby');
-        await lapse(worker);
-        await assertWaitFor(b);
-      });
   });
 
 test('a role check tells the worker who has asked', async (context) => {
@@ -144,7 +137,6 @@ test("keepalived's check takes the watcher's report, unless the worker knows bet
     ['stalled', true, false],
     ['spared', true, false],
     ['standby', false, false],
-    ['old lapsed', false, false],
     ['master', true, true],
   ] as const) {
     await node.become(worker);

@@ -9,11 +9,11 @@ import { gateFolder, whyNoGate } from '../../support/gate-module.js';
 import { guardsOf, killGuards } from '../../support/guards.js';
 import { InstalledCluster } from '../../support/installed-cluster.js';
 import { permitOf, untilPermit, untilSpared } from '../../support/permit.js';
-import { ReleasedProgram } from '../../support/released-program.js';
+import { lastRelease, ReleasedProgram } from '../../support/released-program.js';
 import { installation } from '../../support/setup-host.js';
 
 const skip = gateFolder(installation) === null && whyNoGate;
-const release = skip ? null : ReleasedProgram.build('0.8.0');
+const release = skip ? null : ReleasedProgram.build(lastRelease);
 /** T is 5 s. */
 const beyondDeadlineMs = 7000;
 
@@ -83,8 +83,8 @@ describe('a permit that the worker has not seen yet', { skip }, () => {
 
   if (release === null) return;
   for (const [title, ofGuard, ofWorker] of [
-    ['a guard of 0.8.0 obeys the present worker', release.path, program],
-    ['the present guard obeys a worker of 0.8.0', program, release.path],
+    ['a guard of the last release obeys the present worker', release.path, program],
+    ['the present guard obeys a worker of the last release', program, release.path],
   ] as const)
     cluster.step(title, async () => {
       await n1.worker.stop();

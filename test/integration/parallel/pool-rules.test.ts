@@ -1,4 +1,4 @@
-/** Client rules change under a real PgBouncer, in a cluster that release 0.8.0 has set up. */
+/** Client rules change under a real PgBouncer, with the rules and the pool that release 0.8.0 has stored. */
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +6,6 @@ import { after, before, describe } from 'node:test';
 import type { TestNode } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
-import { until } from '../../../src/testbed/until.js';
 import { makeCertificates } from '../../support/certificates.js';
 import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
 import { ConfiguredProxy } from '../../support/configured-proxy.js';
@@ -68,15 +67,6 @@ describe('client rules and a pool', {
   /** A new PgBouncer has no session that could hide a missing rule. */
   const assertNewLogin = (database = 'postgres'): Promise<void> =>
     restartPool().then(() => pooled({ database }));
-  const upgradeWorker = async ({ worker }: TestNode): Promise<void> => {
-    await worker.stop();
-    worker.program = program;
-    worker.start();
-    await until('every worker checks rules', async () => {
-      const { code, out } = await run([...fileWith(usual), '--dry-run']);
-      return code === 0 && !out.includes('away');
-    });
-  };
 
   before(async () => {
     const tls = freshFolder(cluster.folder, 'tls');
@@ -99,6 +89,14 @@ describe('client rules and a pool', {
     await Promise.all([proxy.startHaproxy('haproxy-13'), proxy.startPool()]);
     assert.match((await configure(old)).err, /done: register the pool/);
     assert.deepEqual(poolLines(), ['host postgres pgkeeper_pool 127.0.0.1/32 scram-sha-256']);
+    await succeed(['stop', '--yes'], old);
+    for (const { worker } of cluster.nodes.toReversed()) await worker.stop();
+    for (const { worker } of cluster.nodes) {
+      worker.program = program;
+      worker.start();
+    }
+    await succeed(['start', '-D', master.server.dataDirectory]);
+    await cluster.untilSettled('n1');
   });
 
   after(async () => {
@@ -106,7 +104,7 @@ describe('client rules and a pool', {
     await cluster.remove();
   });
 
-  cluster.step('with workers of 0.8.0, a rule for a second database keeps the login', async () => {
+  cluster.step('a rule for a second database keeps the login', async () => {
     assert.equal((await succeed(['hba'])).out, usual);
     assert.doesNotMatch((await give(rulesFor('host postgres,shop app'))).err, /warning/);
     await assertNewLogin('shop');
@@ -114,12 +112,10 @@ describe('client rules and a pool', {
     assert.deepEqual(poolLines(cluster.node('n2')), poolLines());
   });
 
-  cluster.step('printed rules can be given back, also those that 0.8.0 prints', async () => {
+  cluster.step('printed rules can be given back', async () => {
     const lines = poolLines();
-    for (const path of [program, old]) {
-      await give((await succeed(['hba'], path)).out);
-      assert.deepEqual(poolLines(), lines);
-    }
+    await give((await succeed(['hba'])).out);
+    assert.deepEqual(poolLines(), lines);
     const shown = JSON.parse((await succeed(['hba', '--json'])).out);
     assert.deepEqual([shown.rules, shown.pool_rules], [rulesFor('host postgres,shop app'), lines]);
   });
@@ -143,23 +139,6 @@ describe('client rules and a pool', {
     const { err } = await give('host all app 10.9.0.0/16 scram-sha-256\n');
     assert.match(err, /no longer admit any application from 127.0.0.1, the address of the pool/);
     assert.doesNotMatch((await give(usual)).err, /no longer admit/);
-  });
-
-  cluster.step('one upgraded worker stops the command of 0.8.0', async () => {
-    await upgradeWorker(cluster.node('n2'));
-    const { code, err } = await run(fileWith(usual), old);
-    assert.match(err, /on n2: .* reject the login of pgkeeper_pool .* which a pool needs/);
-    assert.equal(code, 4);
-    await give(usual);
-    await assertNewLogin();
-  });
-
-  cluster.step("a pool that only the nodes' own lines admit gets its rule", async () => {
-    await give(first, old);
-    assert.deepEqual(poolLines(), []);
-    await upgradeWorker(master);
-    await give(usual);
-    await assertNewLogin();
   });
 
   cluster.step('a role that the rules now refuse gets no session that the pool still has', async () => {
@@ -224,7 +203,7 @@ describe('client rules and a pool', {
   });
 
   cluster.step("a retired pool's rule is removed, and an old copy does not bring it back", async () => {
-    const copy = (await succeed(['hba'], old)).out;
+    const copy = `${poolLines().join('\n')}\n${usual}`;
     assert.match(copy, /pgkeeper_pool/);
     await succeed(['proxy-config', '--remove-pool', `${host}:${proxy.pool.port}`]);
     assert.match((await give(usual)).err, /no registered pool needs the rule/);

@@ -1,4 +1,4 @@
-/** A configuration manager replaces postgresql.conf: in a cluster that release 0.8.0 has set up, and in containers. */
+/** A configuration manager replaces postgresql.conf: in a cluster that the last release has set up, and in containers. */
 import assert from 'node:assert/strict';
 import { appendFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,14 +9,14 @@ import { pgkeeper } from '../../support/command-line.js';
 import { gateOptions } from '../../support/default-gate.js';
 import { gateFolder, whyNoGate } from '../../support/gate-module.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
-import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
+import { lastRelease, ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { deleteText, workersBlock } from '../../support/removals.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import { installation, type SetupHost } from '../../support/setup-host.js';
 
 const lacksGate = gateFolder(installation) === null && whyNoGate;
-const release = lacksGate ? null : ReleasedProgram.build('0.8.0');
-const skip = lacksGate || whyNoNodesOf('0.8.0') || (release === null && 'it needs the git history');
+const release = lacksGate ? null : ReleasedProgram.build(lastRelease);
+const skip = lacksGate || whyNoNodesOf(lastRelease) || (release === null && 'it needs the git history');
 
 const configOf = ({ data }: SetupHost): string => join(data, 'postgresql.conf');
 const recordOf = ({ data }: SetupHost): string => join(data, 'pgkeeper.lines.json');
@@ -63,7 +63,7 @@ describe('a replaced postgresql.conf on hosts', { concurrency: false, skip }, ()
   });
   after(() => cluster.remove().finally(() => release?.end()));
 
-  cluster.step('restart refuses also beside workers of 0.8.0', async () => {
+  cluster.step('restart refuses also beside workers of the last release', async () => {
     const { undo } = deleteText(configOf(n2), workersBlock);
     const { code, err } = await run('restart', 'n2');
     undo();

@@ -2,14 +2,12 @@
 import assert from 'node:assert/strict';
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { keeperRole, type TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
-import { type Outcome, pgkeeper, program } from '../../support/command-line.js';
+import { type Outcome, pgkeeper } from '../../support/command-line.js';
 import { FailoverCluster, registryOf, stepsOn } from '../../support/failover-cluster.js';
-import { ReleasedProgram } from '../../support/released-program.js';
-import { skipLoudly } from '../../support/skip.js';
 
 const run = ({ server }: TestNode, ...args: string[]): Promise<Outcome> =>
   pgkeeper([...args, '-d', server.conninfo(keeperRole)]);
@@ -239,29 +237,3 @@ for (const nodes of [1, 2])
         assert.equal(code, 5);
       });
   });
-
-test('a worker of 0.2.0 is named in a refusal, and a new worker restarts with the old SQL objects', async (context) => {
-  const released = ReleasedProgram.build('0.2.0');
-  if (released === null) return skipLoudly(context, 'the history of this repository is not here');
-  context.after(() => released.end());
-  const two = await FailoverCluster.create({ nodes: 2, program: released.path, release: released });
-  context.after(() => two.remove());
-  await two.untilAllVote('n1');
-  const n2 = two.node('n2');
-  const started = await valuesOn([n2], startTime);
-  const refusal = await run(n2, 'restart');
-  assert.match(refusal.err, /worker of n2 did not answer.*Workers before 0\.3\.0/s);
-  assert.equal(refusal.code, 4);
-  assert.deepEqual(await valuesOn([n2], startTime), started);
-
-  await n2.worker.stop();
-  n2.worker.program = program;
-  n2.worker.start();
-  await until(
-    'the new worker is ready',
-    async () => (await run(n2, 'restart', 'n2', '--dry-run')).code === 0,
-  );
-  const outcome = await run(n2, 'restart', 'n2');
-  assert.equal(outcome.code, 0, outcome.err);
-  assert.notDeepEqual(await valuesOn([n2], startTime), started);
-});

@@ -15,8 +15,7 @@ import { FailoverCluster, stepsOn } from '../../support/failover-cluster.js';
 import { lastRelease, ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import { skipLoudly } from '../../support/skip.js';
 
-/** `npm test -- --all` repeats this file for each older release. */
-const version = process.env['PGKEEPER_TEST_RELEASE'] ?? lastRelease;
+const version = lastRelease;
 const skip = whyNoNodesOf(version);
 const released = skip ? null : ReleasedProgram.build(version);
 
@@ -100,9 +99,8 @@ if (released === null) {
       assert.match(check.out.replaceAll(/\s+/g, ' '), new RegExp(`${older}; automatic failover still works`));
       const own = master.server.conninfo();
       const refused = await pgkeeper(['add-witness', 'w', own, '-d', own]);
-      assert.equal(refused.code, version === '0.1.0' ? 1 : 4);
-      // Witnesses came with 0.2.0. Its objects take the call and refuse only the server.
-      assert.match(refused.err, version === '0.1.0' ? /older than this program/ : /member of this cluster/);
+      assert.equal(refused.code, 4);
+      assert.match(refused.err, /member of this cluster/);
     });
 
     step(
@@ -147,19 +145,18 @@ if (released === null) {
       },
     );
 
-    if (version === lastRelease)
-      step('the old program knows that the objects are newer, and leaves them alone', async () => {
-        const { server } = await three.master();
-        const newer = `the installed objects have version ${programVersion()}, this program is ${version}`;
-        const text = `${newer}; install the newer pgkeeper on this host; the worker continues to use them`;
-        await until('the old worker logs the version difference', () =>
-          readFileSync(three.node('n1').worker.logPath, 'utf8').includes(text),
-        );
-        const conninfo = `host=${server.host} port=${server.port} user=postgres dbname=postgres`;
-        const migrated = await pgkeeper(['migrate', '-d', conninfo], {}, released.path);
-        assert.equal(migrated.code, 0, migrated.err);
-        assert.deepEqual(await server.query('select pgkeeper.version()'), [{ version: programVersion() }]);
-      });
+    step('the old program knows that the objects are newer, and leaves them alone', async () => {
+      const { server } = await three.master();
+      const newer = `the installed objects have version ${programVersion()}, this program is ${version}`;
+      const text = `${newer}; install the newer pgkeeper on this host; the worker continues to use them`;
+      await until('the old worker logs the version difference', () =>
+        readFileSync(three.node('n1').worker.logPath, 'utf8').includes(text),
+      );
+      const conninfo = `host=${server.host} port=${server.port} user=postgres dbname=postgres`;
+      const migrated = await pgkeeper(['migrate', '-d', conninfo], {}, released.path);
+      assert.equal(migrated.code, 0, migrated.err);
+      assert.deepEqual(await server.query('select pgkeeper.version()'), [{ version: programVersion() }]);
+    });
 
     step('after the last worker is upgraded, failover works and check reports one version', async () => {
       await upgradeWorker(three.node('n1'));

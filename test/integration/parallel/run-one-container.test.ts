@@ -14,7 +14,7 @@ import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
 import { whyNoHosts } from '../../support/hosts.js';
 import { succeeds } from '../../support/loopback-cluster.js';
-import { ReleasedProgram } from '../../support/released-program.js';
+import { lastRelease, ReleasedProgram } from '../../support/released-program.js';
 import { RunCluster } from '../../support/run-cluster.js';
 import { inContainer, type RunNode } from '../../support/run-node.js';
 import { skipLoudly } from '../../support/skip.js';
@@ -85,7 +85,7 @@ describe('a second container on the volume of pgkeeper run', {
   before(async () => {
     await cluster.prepare(() => ({ POSTGRES_HOST_AUTH_METHOD: 'trust' }));
     [n1, , n3] = cluster.nodes;
-    released = ReleasedProgram.build('0.8.0');
+    released = ReleasedProgram.build(lastRelease);
     for (const node of cluster.nodes) {
       node.program = released?.path ?? program;
       void node.start();
@@ -98,18 +98,21 @@ describe('a second container on the volume of pgkeeper run', {
     released?.end();
   });
 
-  cluster.step('is refused beside a node of 0.8.0, whose volume opens after a kill', async (context) => {
-    if (released === null) return skipLoudly(context, 'the history of this repository is not here');
-    await assertRefused(n1);
-    await assertUntouchedBy(n3, () => assertRefused(n3));
-    await n3.kill();
-    for (const node of cluster.nodes.toReversed()) {
-      await node.stop();
-      node.program = program;
-      void node.start();
-      await cluster.inService();
-    }
-  });
+  cluster.step(
+    'is refused beside a node of the last release, whose volume opens after a kill',
+    async (context) => {
+      if (released === null) return skipLoudly(context, 'the history of this repository is not here');
+      await assertRefused(n1);
+      await assertUntouchedBy(n3, () => assertRefused(n3));
+      await n3.kill();
+      for (const node of cluster.nodes.toReversed()) {
+        await node.stop();
+        node.program = program;
+        void node.start();
+        await cluster.inService();
+      }
+    },
+  );
 
   cluster.step('is refused beside every node, and changes no file of a frozen one', async () => {
     for (const node of cluster.nodes) await assertRefused(node);

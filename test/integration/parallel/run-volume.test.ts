@@ -60,39 +60,35 @@ describe('the volume of pgkeeper run', { concurrency: false, skip: whyNot ?? fal
     released?.end();
   });
 
-  cluster.step(
-    'the volumes of 0.4.0 open, and get the new SQL objects and grants while workers of 0.4.0 still run',
-    async (context) => {
-      const whyNot = whyNoNodesOf('0.4.0');
-      if (whyNot) return context.skip(whyNot);
-      if (released === null) return skipLoudly(context, 'the history of this repository is not here');
-      const inodes = cluster.nodes.map(({ server }) => inodeOf(server.data));
-      for (const node of cluster.nodes.toReversed()) {
-        assert.equal(await node.stop(), 0);
-        node.program = program;
-        void node.start();
-        await node.inService();
-        if (node !== n3) continue;
-        await succeeds(command(master, 'switchover', 'n3'));
-        await n3.shows(/upgraded the SQL objects and grants from 0\.4\.0/);
-        await cluster.inService();
-      }
-      assert.deepEqual(
-        cluster.nodes.map(({ server }) => inodeOf(server.data)),
-        inodes,
-      );
-      if ((await master.answers('/primary')) !== 200) await succeeds(command(master, 'switchover', 'n1'));
-      await master.server.query('revoke connect on database postgres from public');
-      assert.deepEqual(
-        await master.server.query(
-          `select pgkeeper.version(), has_database_privilege('pgkeeper', 'postgres', 'connect') as connects`,
-        ),
-        [{ version: programVersion(), connects: true }],
-      );
-      await cluster.inService();
-      await succeeds(command(master, 'check'));
-    },
-  );
+  cluster.step('the volumes of 0.4.0 open, and get the new SQL objects and grants', async (context) => {
+    const whyNot = whyNoNodesOf('0.4.0');
+    if (whyNot) return context.skip(whyNot);
+    if (released === null) return skipLoudly(context, 'the history of this repository is not here');
+    const inodes = cluster.nodes.map(({ server }) => inodeOf(server.data));
+    await Promise.all(cluster.nodes.map((node) => node.stop()));
+    for (const node of cluster.nodes) {
+      node.program = program;
+      void node.start();
+    }
+    await cluster.inService();
+    await Promise.any(
+      cluster.nodes.map((node) => node.shows(/upgraded the SQL objects and grants from 0\.4\.0/)),
+    );
+    assert.deepEqual(
+      cluster.nodes.map(({ server }) => inodeOf(server.data)),
+      inodes,
+    );
+    if ((await master.answers('/primary')) !== 200) await succeeds(command(master, 'switchover', 'n1'));
+    await master.server.query('revoke connect on database postgres from public');
+    assert.deepEqual(
+      await master.server.query(
+        `select pgkeeper.version(), has_database_privilege('pgkeeper', 'postgres', 'connect') as connects`,
+      ),
+      [{ version: programVersion(), connects: true }],
+    );
+    await cluster.inService();
+    await succeeds(command(master, 'check'));
+  });
 
   cluster.step(
     'a removed node keeps its data while another node does not stream, and a retry keeps one old copy',

@@ -20,7 +20,6 @@ import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { ownerFor } from '../../../src/setup/host/owner.js';
 import { newIn, oldIn } from '../../../src/upgrade/host/folders.js';
-import { checkInputVariable, reportName } from '../../../src/upgrade/host/host-report.js';
 import {
   createNewCluster,
   formatSql,
@@ -159,15 +158,6 @@ describe('the rehearsal of a major upgrade', { concurrency: false, skip: whyNoUp
     await psql(n1, 'template1', `create view third as select ${removedColumn}`);
     await forgetColumnVersions(n1, ['postgres', 'template1', shop]);
     await untilHealthy(cluster, 1);
-  });
-
-  cluster.step('the check fails if a worker of 0.4.0 has started it', async () => {
-    const input = { plan: { newBin: target.binDirectory }, dataDirectory: n1.data, cloneCommand: '' };
-    await n1.run(['upgrade-check'], { [checkInputVariable]: JSON.stringify(input) });
-    assert.match(
-      JSON.parse(n1.text(reportName)).problems.join(),
-      /still runs pgkeeper 0\.4\.0.*restart the worker$/,
-    );
   });
 
   cluster.step('an interrupted step leaves the unlogged tables of the old cluster filled', async () => {

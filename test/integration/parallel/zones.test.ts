@@ -9,7 +9,6 @@ import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-statu
 import { until } from '../../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { failed } from '../../support/outcomes.js';
-import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
 const cluster = new LoopbackCluster();
@@ -163,22 +162,3 @@ cluster.step('in strict mode commits wait for the lost zone, until the mode is s
   assert.match(await textOf(a1, 'status'), /commits may be in zone dc-a only.*restore replication to n2/);
   failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /needs a running server .* on n2/);
 });
-
-const released = whyNoNodesOf('0.4.0') === false ? ReleasedProgram.build('0.4.0') : null;
-after(() => released?.end());
-
-if (released !== null)
-  cluster.step('a worker of 0.4.0 runs beside the new ones, and takes over', async () => {
-    b1.startWorker(released.path);
-    await untilTwoZones(a1);
-    assert.match(await textOf(a1, 'check'), /n2: has a worker of an older release/);
-    failed(await cluster.run(a1, 'set', 'pg_keeper.zone_mode=strict'), 4, /worker of 0.5.0 or later on n2/);
-    await succeeds(cluster.run(a1, 'switchover', 'n2'));
-    await untilTwoZones(b1);
-    await b1.switchOff();
-    await until('a new worker leads', async () => (await statusOn(a1)).master !== 'n2', 60_000, 300);
-    assert.deepEqual(
-      (await statusOn(a1)).nodes.map(({ zone }) => zone),
-      ['dc-a', 'dc-b', 'dc-a'],
-    );
-  });

@@ -28,7 +28,7 @@ test('every entry of the module has a test', () => {
   const tested = `since controlHead controlLayoutOf limitDefaults walFormatOf bufferPinWaitsSql isKnownMajor
     majorOfNumber serverMajorSql hasEffectiveWalLevelSql conflictSlot isConflictSlotSql isRepackSlotSql`;
   // These follow from other entries, or from PostgreSQL's release notes.
-  const derived = 'oldestMajor newestMajor workersCopyLogicalSlots firstReleaseThatWaits olderGateCanCrash';
+  const derived = 'oldestMajor newestMajor workersCopyLogicalSlots firstReleaseThatWaits';
   const known = `${tested} ${derived}`.split(/\s+/);
   assert.deepEqual(
     Object.keys(versions).filter((name) => !known.includes(name)),

@@ -160,21 +160,17 @@ test('check warns where only the kill prevents two masters', () => {
 });
 
 test('check warns of the known faults of an older gate', () => {
-  const found = (gateVersion: number, serverVersion: number): string => {
+  const found = (gateVersion: number): string => {
     const observation = { gate: { state: 'open', run: '1' } } as const;
-    const n2 = { observation, poll: { gateVersion, serverVersion } };
+    const n2 = { observation, poll: { gateVersion } };
     return gateFindings(clusterOf({ n1: { observation }, n2, n3: { observation } }))
       .map(({ level, text, fix }) => `${level}: ${text}; ${fix}`)
       .join('\n');
   };
-  assert.match(found(4, 170_012), /^warning: n2 .* crash the server.*PostGIS.*; .*pgkeeper restart n2$/);
-  assert.match(found(1, 170_012), /^warning: n2 .* crash the server.*stalled checkpointer/);
-  assert.match(found(1, 160_009), /^warning: n2 .* older release, so .* a stalled checkpointer/);
-  for (const noCrash of [found(5, 170_012), found(4, 160_009), found(4, 180_006)])
+  for (const version of [1, 6])
     assert.match(
-      noCrash,
-      /older release, so a standby can .*, and commits pass without a standby for a moment after an ALTER SYSTEM RESET ALL;/,
+      found(version),
+      /^warning: n2 .* older release, so a standby can count twice.*pgkeeper restart n2$/,
     );
-  assert.match(found(6, 170_012), /^warning: n2 .* older release, so a standby can count twice/);
-  assert.match(found(7, 170_012), /^ok: /);
+  assert.match(found(7), /^ok: /);
 });

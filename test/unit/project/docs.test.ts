@@ -217,15 +217,6 @@ test('every page and heading that a message or a comment names exists', () => {
   assert.deepEqual(missing, []);
 });
 
-test('the pages of 0.8.0 still exist, because its messages name them', () => {
-  const released = `README backups change-of-master clients commands connections containers durability failures
-    from-pg-keeper gate glossary guide http install kubernetes limits logical-replication
-    major-upgrade manual-install monitoring moving nodes packages performance pgbouncer
-    planned-work production reason-codes replicas restore run settings sql systemd troubleshooting
-    upgrade zones`;
-  for (const name of released.split(/\s+/)) assert.ok(pages.includes(`docs/${name}.md`), name);
-});
-
 test('every example that a test on hosts or containers reads is on its page', () => {
   const uses = sourcesIn('test').flatMap(([, source]) => [
     ...source.matchAll(/manualBlock\(\s*'([\w.-]+)',\s*'([^']+)'/g),

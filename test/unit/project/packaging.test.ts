@@ -115,7 +115,7 @@ test("the .deb for the distribution's Node.js", async (t) => {
   await t.test('has no bytecode, because the host stores it for each build of Node.js', () => {
     assert.doesNotMatch(readdirSync(join(program, 'dist')).join(' '), /\.cache/);
     assert.equal(read('DEBIAN/triggers'), 'interest-noawait /usr/bin/node\n');
-    for (const name of ['postinst', 'prerm', 'postrm']) succeed('sh', ['-n', join(tree, 'DEBIAN', name)]);
+    for (const name of ['preinst', 'postinst', 'prerm']) succeed('sh', ['-n', join(tree, 'DEBIAN', name)]);
   });
 
   await t.test('has the addon that changes the user, which reports a failure', () => {
@@ -160,12 +160,31 @@ test("removal counts the bundled runtime's processes, and only pgkeeper's on the
     symlinkSync(executable, join(proc, `${pid}/exe`));
     writeFileSync(join(proc, `${pid}/cmdline`), `${commandLine}\0`);
   }
-  const functions = readFileSync(join(packageFolder, 'scripts/package/refuse-removal.sh'), 'utf8');
+  const functions = readFileSync(join(packageFolder, 'scripts/package/running-programs.sh'), 'utf8');
   const script = `${functions.replaceAll('/proc/', `${proc}/`)}runtime_processes`;
   assert.deepEqual(
     succeed('sh', ['-ec', script]).split('\n'),
     counted.map((_, pid) => `process ${pid}`),
   );
+});
+
+test('an upgrade is refused only while a release before 0.9.0 runs', () => {
+  const functions = readFileSync(join(packageFolder, 'scripts/package/refuse-old-release.sh'), 'utf8');
+  const upgrade = (version: string, unit: string) =>
+    attempt('sh', [
+      '-ec',
+      `worker_units() { printf '${unit}'; }; runtime_processes() { :; }\n${functions}refuse_old_release ${version}`,
+    ]);
+  const { status, text } = upgrade('0.8.0-1', 'pgkeeper.service');
+  assert.match(
+    text,
+    /pgkeeper 0\.8\.0-1 is running.*pgkeeper\.service.*Upgrade every host to 0\.9\.0 first/s,
+  );
+  assert.equal(status, 1);
+  assert.equal(upgrade('0.1.0', 'pgkeeper.service').status, 1);
+  assert.equal(upgrade('0.8.0', '').status, 0);
+  for (const version of ['0.9.0', '0.10.0', '0.11.2', '1.0.0'])
+    assert.equal(upgrade(version, 'pgkeeper.service').status, 0, version);
 });
 
 test('the build warns of a Node.js that gets no security fixes any more', async () => {

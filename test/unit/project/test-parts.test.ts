@@ -94,16 +94,6 @@ test('a file runs on the versions that it depends on, and only where it has some
   assert.deepEqual(titles('parallel/major-upgrade', { all, newest: 18 }), ['main', '17', '16', '14']);
 });
 
-test('only --all repeats the rolling upgrade, from each release before the last', () => {
-  const releases = (all: boolean) =>
-    allRuns({ mainMajor: 15, all }).flatMap(
-      (job: { environment: NodeJS.ProcessEnv }) => job.environment['PGKEEPER_TEST_RELEASE'] ?? [],
-    );
-  assert.deepEqual(releases(false), []);
-  assert.deepEqual(releases(true).slice(0, 3), ['0.1.0', '0.2.0', '0.3.0']);
-  assert.equal(releases(true).length, readdirSync(join(packageFolder, 'test', 'released')).length - 1);
-});
-
 test('the tests run on the versions that the program supports', async () => {
   const tested = await script('versions.mjs');
   assert.deepEqual([tested.oldestMajor, tested.newestMajor], [oldestMajor, newestMajor]);

@@ -140,12 +140,8 @@ test("a standby's relation may differ from the master's in length only by unused
   await assert.rejects(attempt('u', 'x'), /lacks the file base\/1\/100$/);
 });
 
-test('a list without the proof, or with a path outside the cluster, is refused', async () => {
+test('a list with a path outside the cluster is refused', async () => {
   const files = { 'base/1/100': 'm' };
-  await assert.rejects(
-    link(files, cluster(files), ({ lengths: _, ...rest }) => rest),
-    /release 0\.4\.0/,
-  );
   for (const path of ['base/../../x', 'base/..', '/base/x', 'other/x'])
     await assert.rejects(
       link(files, cluster(files), (manifest) => ({ ...manifest, files: [[path, 1]] })),

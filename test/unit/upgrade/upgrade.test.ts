@@ -9,7 +9,7 @@ import { grantsAfter } from '../../../src/postgres/registry/grants.js';
 import { quorumAfterUpgrade } from '../../../src/postgres/upkeep/adopt-upgraded.js';
 import { postgresFolders } from '../../../src/process/copy/data-layout.js';
 import { freePort } from '../../../src/testbed/free-port.js';
-import { planArchive, releaseProblems } from '../../../src/upgrade/command/inspect.js';
+import { planArchive } from '../../../src/upgrade/command/inspect.js';
 import { openChannel, sendToMaster } from '../../../src/upgrade/host/channel.js';
 import { isCausedByClients } from '../../../src/upgrade/host/dry-run.js';
 import { whyNotLinkable } from '../../../src/upgrade/host/links.js';
@@ -138,15 +138,6 @@ test('logical slots are lost before 17, and need their consumer from 17 on', () 
   assert.deepEqual(lossesOf({ ...facts, major: 17, origins: ['o'] }).losses, [
     'the upgrade would lose the replication origin "o"',
   ]);
-});
-
-test('a worker of release 0.4.0 stops the upgrade', () => {
-  const report = { id: '', problems: [], warnings: [], version: '17.2' };
-  const reports = [
-    { ...report, node: 'n1' },
-    { ...report, node: 'n2', provesLinks: true },
-  ];
-  assert.match(releaseProblems(reports).join('|'), /^the worker of n1 runs pgkeeper 0\.4\.0[^|]*$/);
 });
 
 test("a client's DROP during the rehearsal's dump is no obstacle to the upgrade", () => {

@@ -87,6 +87,11 @@ if ! nodes=$(query 'select name from pgkeeper.node_info order by name desc'); th
   nodes=${deployed[*]}
 fi
 
+# The master gives the cluster the SQL objects of its release, whatever the image's tag is.
+if [ "$ACTION" = upgrade ] && [ "$FORCE" != true ] && version=$(query 'select pgkeeper.version()') && [[ $version = 0.[1-8].* ]]; then
+  refuse "the cluster runs pgkeeper $version, and this release replaces only pods of 0.9.0 or later one at a time. Upgrade to the chart and the image of 0.9.0 first."
+fi
+
 # An empty value would override the chart's command. Before release 0.10.0, the chart took backups all the same.
 if [ "$TAKES_BACKUPS" = true ] && [ "$FORCE" != true ] &&
   file=$(query "select sourcefile from pg_file_settings where name = 'pg_keeper.backup_command' and btrim(setting) = '' and applied") &&

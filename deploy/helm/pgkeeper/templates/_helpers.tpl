@@ -70,14 +70,9 @@ labels:
     optional: {{ last . }}
 {{- end -}}
 
-{{/* An image of 0.4.0 warns of the variables that came later. Under another tag, it works with those warnings. */}}
-{{- define "pgkeeper.isImage040" -}}
-{{- if regexMatch "^v?0\\.4(\\.0)?($|[-_@])" (.Values.image.tag | default "") }}true{{ end -}}
-{{- end -}}
-
 {{/* An image before 0.10.0 makes no certificate, and knows no value `access`. */}}
 {{- define "pgkeeper.isImageBefore010" -}}
-{{- if regexMatch "^v?0\\.[4-9](\\.[0-9]+)?($|[-_@])" (.Values.image.tag | default "") }}true{{ end -}}
+{{- if regexMatch "^v?0\\.9(\\.[0-9]+)?($|[-_@])" (.Values.image.tag | default "") }}true{{ end -}}
 {{- end -}}
 
 {{/* Takes a list of the context and suffixes of Services. Gives the names for a generated certificate. */}}

@@ -10,7 +10,7 @@ A section is missing if its key was left empty, or if --reuse-values took the de
 {{- $_ := set $values.backup "options" ($values.backup.options | default dict) }}
 {{- include "pgkeeper.defaultRetention" . }}
 {{- $_ := set $values.metrics "podMonitor" ($values.metrics.podMonitor | default dict) }}
-{{- /* `--reuse-values --set pooler.enabled=true` on a release of 0.4.0 gives only that key. */}}
+{{- /* `--reuse-values --set pooler.enabled=true` on a release whose stored values lack that section gives only that key. */}}
 {{- $_ := set $values.pooler "replicas" ($values.pooler.replicas | default 2) }}
 {{- if kindIs "string" $values.hba }}{{ $_ := set $values "hba" (splitList "\n" (trim $values.hba)) }}{{ end }}
 
@@ -47,33 +47,25 @@ A section is missing if its key was left empty, or if --reuse-values took the de
 {{- end -}}
 
 {{/*
-values.yaml cannot hold this default. Helm would apply it to existing releases, and its type would turn a user's count of
-backups into days. Charts before 0.8.0 kept two full backups. It runs once, because normalize removes a user's null.
+Only a new release gets these options of pgBackRest, and an upgraded one keeps what it has. values.yaml cannot hold them:
+Helm would apply them to existing releases, and the type of the retention would turn a user's count of backups into days.
+It runs once, because normalize removes a user's null.
 */}}
 {{- define "pgkeeper.defaultRetention" -}}
 {{- $options := .Values.backup.options }}
-{{- if not (or (hasKey $options "repo1-retention-full") (hasKey .Values.backup "hasRetention")) }}
-  {{- $lines := "repo1-retention-full=14\nrepo1-retention-full-type=time" }}
-  {{- with .Values.backup.existingSecret }}
-    {{- if lookup "v1" "Secret" $.Release.Namespace (toString .) | dig "data" "PGBACKREST_REPO1_RETENTION_FULL" "" }}{{ $lines = "" }}{{ end }}
-  {{- end }}
-  {{- range .Values.env }}{{ if eq .name "PGBACKREST_REPO1_RETENTION_FULL" }}{{ $lines = "" }}{{ end }}{{ end }}
-  {{- if .Release.IsUpgrade }}
-    {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "repo1-retention-full=2" }}
-  {{- end }}
-  {{- range regexFindAll "(?m)^repo1-retention-full(-type)?=.*$" $lines -1 }}
-    {{- $line := splitList "=" . }}
-    {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
-  {{- end }}
-{{- end }}
-{{- /* Likewise, only a new release gets the options that pgBackRest recommends. An upgraded one keeps what it has.
-repo1-block is left out, because the chart cannot know whether the image's pgBackRest has it. */}}
 {{- if not (hasKey .Values.backup "hasRetention") }}
-  {{- $lines := "compress-type=zst\nrepo1-bundle=y" }}
+  {{- /* repo1-block is left out, because the chart cannot know whether the image's pgBackRest has it. */}}
+  {{- $lines := "compress-type=zst\nrepo1-bundle=y\nrepo1-retention-full=14\nrepo1-retention-full-type=time" }}
+  {{- $hasRetention := hasKey $options "repo1-retention-full" }}
   {{- if .Release.IsUpgrade }}
-    {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "compress-type=lz4" }}
+    {{- $lines = lookup "v1" "ConfigMap" .Release.Namespace (include "pgkeeper.name" .) | dig "data" "pgbackrest.conf" "compress-type=lz4\nrepo1-retention-full=2" }}
+  {{- else }}
+    {{- with .Values.backup.existingSecret }}
+      {{- if lookup "v1" "Secret" $.Release.Namespace (toString .) | dig "data" "PGBACKREST_REPO1_RETENTION_FULL" "" }}{{ $hasRetention = true }}{{ end }}
+    {{- end }}
+    {{- range .Values.env }}{{ if eq .name "PGBACKREST_REPO1_RETENTION_FULL" }}{{ $hasRetention = true }}{{ end }}{{ end }}
   {{- end }}
-  {{- range regexFindAll "(?m)^(compress-type|repo1-bundle)=.*$" $lines -1 }}
+  {{- range regexFindAll (printf "(?m)^(compress-type|repo1-bundle%s)=.*$" (ternary "" "|repo1-retention-full(-type)?" $hasRetention)) $lines -1 }}
     {{- $line := splitList "=" . }}
     {{- if not (hasKey $options (first $line)) }}{{ $_ := set $options (first $line) (last $line) }}{{ end }}
   {{- end }}

@@ -1,5 +1,8 @@
 {{- include "pgkeeper.normalize" . -}}
 {{- /* The relations between values. The schema checks each value alone. */ -}}
+{{- if regexMatch "^v?0[.][1-8]([.][0-9]+)?($|[-_@])" (.Values.image.tag | default "") }}
+{{- fail "This chart needs an image of pgkeeper 0.9.0 or later. Change image.tag." }}
+{{- end }}
 {{- if and .Values.tls.required (not .Values.tls.existingSecret) }}
 {{- fail "tls.required is for your own certificate. Set tls.existingSecret, or use access=restricted instead." }}
 {{- end }}
@@ -10,17 +13,11 @@
 {{- if not .Values.tls.existingSecret }}
 {{- fail "tls.verifyNodes needs a certificate and its CA. Set tls.existingSecret." }}
 {{- end }}
-{{- if include "pgkeeper.isImage040" . }}
-{{- fail "tls.verifyNodes needs an image of pgkeeper 0.5.0 or later. Change image.tag." }}
-{{- end }}
 {{- with lookup "v1" "Secret" .Release.Namespace .Values.tls.existingSecret }}
 {{- if not (dig "data" "ca.crt" "" .) }}
 {{- fail (printf "tls.verifyNodes needs the certificate of the CA. Add it to the Secret %s as ca.crt." .metadata.name) }}
 {{- end }}
 {{- end }}
-{{- end }}
-{{- if and .Values.pooler.enabled (include "pgkeeper.isImage040" .) }}
-{{- fail "pooler.enabled needs an image of pgkeeper 0.5.0 or later. Change image.tag." }}
 {{- end }}
 {{- /* A new pool serves only when the master has the new module. Kubernetes keeps an old pool meanwhile, if there is a second one. */}}
 {{- if and .Values.pooler.enabled (eq (int .Values.pooler.replicas) 1) }}

@@ -7,12 +7,6 @@
 {{- $_ := set $settings "pg_keeper.backup_every" (include "pgkeeper.duration" .Values.backup.every) }}
 {{- $_ := set $settings "pg_keeper.backup_full_every" (include "pgkeeper.duration" .Values.backup.fullEvery) }}
 {{- end }}
-{{- /* Without this line, a node of 0.4.0 lowers its limit to 10 GB, which can invalidate slots. It also reads this file during an upgrade. */}}
-{{- $quarter := div (include "pgkeeper.bytes" .Values.persistence.size) (mul 4 1024 1024) }}
-{{- $versionBefore := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "metadata" "labels" "app.kubernetes.io/version" "" }}
-{{- if or (include "pgkeeper.isImage040" .) (and (eq $versionBefore "0.4.0") (gt $quarter 10240)) }}
-{{- $_ := set $settings "max_slot_wal_keep_size" (printf "%dMB" $quarter) }}
-{{- end }}
 {{- range $setting, $value := .Values.settings }}{{ $_ := set (unset $settings (lower $setting)) $setting $value }}{{ end }}
 {{- $poolRule := ternary "host postgres pgkeeper_pool all scram-sha-256" "" (.Values.pooler.enabled | default false) }}
 # Running pods reload these files. Whatever depends on a pod's mounts is in the StatefulSet instead.

@@ -3,13 +3,6 @@
 {{- $token := include "pgkeeper.tokenSecret" . }}
 {{- $tls := .Values.tls.existingSecret }}
 {{- $usesRepository := include "pgkeeper.usesRepository" . }}
-{{- /* No client rule can shut this login out, and the file has the password that works. */}}
-{{- define "pgkeeper.localLogin" -}}
-- {name: PGUSER, value: pgkeeper}
-- {name: PGDATABASE, value: postgres}
-- {name: PGPASSFILE, value: /tmp/pgkeeper/pgpass}
-- {name: PGOPTIONS, value: -c statement_timeout=0 -c idle_session_timeout=0}
-{{- end }}
 {{- $annotations := dict "kubectl.kubernetes.io/default-container" "postgres" }}
 {{- /* A new repository needs its stanza and a first backup, which a master makes after its start. */}}
 {{- if .Values.backup.enabled }}{{ $_ := set $annotations "checksum/backup-options" (toJson .Values.backup.options | sha256sum) }}{{ end }}
@@ -73,10 +66,8 @@ spec:
             - {name: PGKEEPER_SETTINGS_FILE, value: /etc/pgkeeper/configuration/postgresql.conf}
             - {name: PGKEEPER_HBA_FILE, value: /etc/pgkeeper/configuration/pg_hba{{ if .Values.tls.required }}-tls-required{{ end }}.conf}
             - {name: PGKEEPER_STOP_TIMEOUT, value: {{ sub .Values.terminationGracePeriodSeconds 5 }}s}
-            {{- if not (include "pgkeeper.isImage040" .) }}
             - {name: PGKEEPER_CREATE_ON_REQUEST, value: 'on'}
             - {name: PGKEEPER_SLOT_SHARE, value: '25'}
-            {{- end }}
             {{- /* An image before 0.10.0 would warn of this variable. */}}
             {{- if and $token (not (include "pgkeeper.isImageBefore010" .)) }}
             - {name: PGKEEPER_HTTP_TOKEN_SOURCE, value: /etc/pgkeeper/http/http-token}
@@ -178,17 +169,6 @@ spec:
             {{- if .Values.initScripts }}
             - {name: init-scripts, mountPath: /docker-entrypoint-initdb.d}
             {{- end }}
-        {{- if and $tls .Values.image.tag (ne .Values.image.tag .Chart.AppVersion) }}
-        - name: certificate
-          {{- include "pgkeeper.container" . | nindent 10 }}
-          {{- include "pgkeeper.script" (list . "reload-certificate.sh") | nindent 10 }}
-          env:
-            {{- include "pgkeeper.localLogin" . | nindent 12 }}
-          resources: {{ include "pgkeeper.smallResources" (list . .Values.tls.resources (dict "cpu" "1m" "memory" "16Mi") (dict "cpu" "100m" "memory" "64Mi")) }}
-          volumeMounts:
-            - {name: tmp, mountPath: /tmp}
-            - {name: tls, mountPath: /etc/pgkeeper/tls}
-        {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: hosts, emptyDir: {}}

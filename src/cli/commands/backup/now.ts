@@ -117,8 +117,6 @@ async function follow(
     problem || 'no backup has started',
     problem
       ? [retries]
-      : [
-          'The master needs pg_keeper.backup_command, and a running worker of release 0.8.0 or newer. The request stays.',
-        ],
+      : ['The master needs pg_keeper.backup_command, and a running worker. The request stays.'],
   );
 }

@@ -146,7 +146,7 @@ async function change(
   const replicas = replicasOf(cluster.registry).map(({ name }) => name);
   if (replicas.length > 0)
     warnings.push(
-      `the replicas (${replicas.join(', ')}) check and apply the rules when they replay them, a delayed one after its delay; they need workers of release 0.4.0, which log the result`,
+      `the replicas (${replicas.join(', ')}) check and apply the rules when they replay them, a delayed one after its delay; their workers log the result`,
     );
   if (isDry) return { ...shown, stored: null, nodes: checked.nodes.map(dryOutcomeOn) };
   const nodes = await applyRules(master, answers, rules, timeoutMs);

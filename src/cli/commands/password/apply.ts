@@ -74,7 +74,7 @@ async function untilReady(local: Local, prepared: PreparedPassword, timeoutMs: n
   const unprepared = namesUnprepared(cluster, prepared).join(', ');
   if (unprepared !== '')
     throw refused(`the same new password is not prepared on ${unprepared}; nothing was changed`, [
-      'Run pgkeeper password prepare there. Its server must run, with a worker of release 0.6.0 or newer.',
+      'Run pgkeeper password prepare there. Its server and its worker must run.',
       `That worker's conninfo must have passfile=${local.passfile}.`,
     ]);
   const overrides = overrideFindings(cluster, local, prepared.next);

@@ -70,7 +70,7 @@ const pipeColumns: readonly Column[] = [
   ['SINCE', sinceText],
 ];
 
-/** Scripts parse the first line and the table, so both stay as in release 0.2.0. A cluster name and zones are appended. */
+/** Scripts parse the first line and the table, so both must stay. A cluster name and zones are appended. */
 export function pipeLines(status: ClusterStatus): readonly string[] {
   return [
     headline(status, 'no master to be seen') +

@@ -81,7 +81,7 @@ function lossAt(target: EquippedNode, original: Slot): Loss | null {
   return loss(
     awaitedSlot,
     'it has no copy there yet',
-    `wait 20 s; if this lasts, see the log of the worker of ${name}, which must be of release 0.4.0 or newer`,
+    `wait 20 s; if this lasts, see the log of the worker of ${name}`,
   );
 }
 

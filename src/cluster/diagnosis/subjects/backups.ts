@@ -93,7 +93,7 @@ function scheduleFindings(cluster: ClusterPoll): readonly Finding[] {
 function overdueFix(newest: BackupReport, ofMaster: BackupReport | null | undefined): string {
   if (!newest.isScheduled) return seeJob;
   if (ofMaster?.isScheduled !== true)
-    return 'the master needs pg_keeper.backup_command, and a running worker of release 0.7.0 or newer';
+    return 'the master needs pg_keeper.backup_command, and a running worker';
   if (ofMaster.runningSince === null) return seeRuns;
   return `one has been running since ${backupTimeText(ofMaster.runningSince)}. If it hangs, end it with pgkeeper set pg_keeper.backup_command='', and set the command again, or in the Helm chart --reset it`;
 }

@@ -1,14 +1,14 @@
 /** The commit gate of each node. Pure. */
 
-import { majorOfNumber, olderGateCanCrash } from '../../../core/formats/postgres-versions.js';
 import type { Observation } from '../../../core/model/types.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { answered, type ClusterPoll, syncOf } from '../../polls/cluster-poll.js';
-import type { Answered } from '../../polls/server-poll.js';
 import { nodeNamesOf } from '../../polls/zones.js';
 import { about, condition, type Finding, findingOf } from '../finding.js';
 
 const topic = 'commit gate';
+/** The first value of pg_keeper.gate_version without a known fault. */
+const soundGateVersion = 7;
 
 function nodesOf({ nodes }: ClusterPoll): readonly (readonly [name: string, seen: Observation])[] {
   return nodes.flatMap((node) => {
@@ -45,43 +45,21 @@ function gateTroubles(cluster: ClusterPoll): readonly Finding[] {
       return trouble(
         'warning',
         'not armed, so it can acknowledge commits without a lease',
-        'start its worker, which must be of release 0.3.0 or newer. If it runs, its log says why',
+        'start its worker. If it runs, its log says why',
       );
     return [];
   });
-}
-
-function knownFaults({ gateVersion, serverVersion }: Answered): readonly string[] {
-  if (typeof gateVersion !== 'number') return [];
-  const canCrash = gateVersion < 5 && olderGateCanCrash(majorOfNumber(serverVersion));
-  return [
-    ...(canCrash
-      ? ['a client may crash the server by cancelling a query beside a library such as PostGIS']
-      : []),
-    ...(gateVersion < 7
-      ? [
-          'a standby can count twice, or replay the WAL of two masters with one timeline number',
-          "any role can read pgkeeper's hooks",
-        ]
-      : []),
-    ...(gateVersion < 6
-      ? ['commits pass without a standby for a moment after an ALTER SYSTEM RESET ALL']
-      : []),
-    ...(gateVersion < 2 ? ['a stalled checkpointer can let a commit pass without a standby'] : []),
-  ];
 }
 
 /** A server keeps the module that it loaded at its start, also after an upgrade of pgkeeper. */
 function olderGates({ nodes }: ClusterPoll): readonly Finding[] {
   return nodes.flatMap((node) => {
     const { name, kind } = node.voter;
-    const poll = answered(node);
-    const faults = kind === 'node' && poll ? knownFaults(poll) : [];
-    if (faults.length === 0) return [];
+    if (kind !== 'node' || (answered(node)?.gateVersion ?? soundGateVersion) >= soundGateVersion) return [];
     return findingOf(
       condition('gate-outdated', 'warning', topic, 'none'),
       name,
-      `${name} has loaded the commit gate of an older release, so ${faults.join(', and ')}`,
+      `${name} has loaded the commit gate of an older release, so a standby can count twice, or replay the WAL of two masters with one timeline number, and any role can read pgkeeper's hooks`,
       `install the pg_keeper.so of this release there, and run: pgkeeper restart ${shellWord(name)}`,
     );
   });

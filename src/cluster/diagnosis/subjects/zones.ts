@@ -11,13 +11,7 @@ import {
 import { autoNeeded } from '../../../core/replication/sync-plan.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { type ClusterPoll, masterOf, syncOf } from '../../polls/cluster-poll.js';
-import {
-  mastersOfOneZone,
-  nodeNamesOf,
-  nodesIgnoringZones,
-  nodesWithoutZone,
-  zoneModeOf,
-} from '../../polls/zones.js';
+import { mastersOfOneZone, nodeNamesOf, nodesWithoutZone, zoneModeOf } from '../../polls/zones.js';
 import { about, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
 import { zoneLossesOf } from '../forecast/zone-loss.js';
 import { zoneWaitOf } from './held-commits.js';
@@ -25,7 +19,7 @@ import { zoneWaitOf } from './held-commits.js';
 const topic = 'zones';
 const oneZone = condition('one-zone', 'warning', topic, 'none');
 const idleZoneMode = condition('idle-zone-mode', 'warning', 'zone_mode', 'none');
-const ignoresZones = condition('ignores-zones', 'warning', topic, 'none', ['check']);
+
 const lacksZone = condition('lacks-zone', 'warning', topic, 'none', ['check']);
 /** `check` prints these lines also if they are no warnings. */
 export const survivedLoss = condition('zone-loss', 'ok', topic, 'none', ['check']);
@@ -76,14 +70,6 @@ function memberFindings(cluster: ClusterPoll): readonly Finding[] {
     ...witnesses.map(({ name }) =>
       nodeFinding(lacksZone, name, 'has no zone, so the forecasts assume that it survives each loss', fix),
     ),
-    ...nodesIgnoringZones(cluster).map((name) =>
-      nodeFinding(
-        ignoresZones,
-        name,
-        'has a worker of an older release, which ignores zones: as master, it lets commits stay in one zone',
-        'upgrade pgkeeper on that host, and restart its worker',
-      ),
-    ),
   ];
 }
 
@@ -113,11 +99,7 @@ function commitFindings(cluster: ClusterPoll): readonly Finding[] {
       ),
     ];
   const away = nodeNamesOf(registry).filter((name) => isInOtherZone(registry, master, name));
-  const fix = nodesIgnoringZones(cluster).includes(master ?? '')
-    ? `upgrade the worker of ${master}`
-    : unfit.includes(master ?? '')
-      ? listFix(cluster)
-      : `restore replication to ${away.join(' or ')}`;
+  const fix = unfit.includes(master ?? '') ? listFix(cluster) : `restore replication to ${away.join(' or ')}`;
   return [findingOf(oneZone, null, `commits may be in zone ${home} only, and would be lost with it`, fix)];
 }
 

@@ -243,7 +243,7 @@ async function refuseUnfitSteps(
       refusals.add(
         refused(
           `the worker of ${step.node} did not answer a restart request within ${answerWithinMs / 1000} s`,
-          'Workers before 0.3.0 cannot restart a server. Upgrade pgkeeper on that host and restart its worker.',
+          'Start that worker. If it runs, see its log.',
         ),
       );
     else refusals.add(refused(`${step.node} refuses: ${answer.detail}`));

@@ -16,10 +16,6 @@ export interface Checked {
 
 const subject = 'the rules';
 
-/** A worker of release 0.3.0 ignores the rules. It does answer an empty change of settings, which reveals it. */
-const isOld = ({ report }: NodeAnswer, id: string): boolean =>
-  report?.trial?.id === id && report.knowsHba !== true;
-
 /** `reword` is applied to each message of a worker. */
 export async function validateRulesOnNodes(
   master: Session,
@@ -34,18 +30,13 @@ export async function validateRulesOnNodes(
     hbaReport?.trial?.setAt === setAt ? hbaReport.trial : null;
   const messages = (nodes: readonly NodeAnswer[], kind: keyof HbaVerdict): readonly string[] =>
     byMessage(nodes, (node) => verdictOf(node)?.[kind].map(reword) ?? []);
-  const refuseObjections = ({ nodes }: Answers, id: string): void => {
+  const refuseObjections = ({ nodes }: Answers): void => {
     if (messages(nodes, 'problems').length > 0) throw refusal(exitCodes.usage, messages(nodes, 'problems'));
     if (messages(nodes, 'lockouts').length > 0)
       throw refused('these rules would lock out the workers, replication or a pool:', [
         ...messages(nodes, 'lockouts').map((text) => `- ${text}`),
         'Begin the file with lines that admit these logins by their present method.',
         'Nothing was changed.',
-      ]);
-    const old = nodes.filter((node) => isOld(node, id)).map(({ name }) => name);
-    if (old.length > 0)
-      throw refusal(exitCodes.refused, [
-        `the worker of ${old.join(', ')} runs release 0.3.0, which cannot apply shared rules; upgrade pgkeeper there, and restart the worker`,
       ]);
   };
   const found = await validateOnNodes({
@@ -55,7 +46,7 @@ export async function validateRulesOnNodes(
     timeoutMs,
     subject,
     whySilent,
-    hasAnswered: (node, id) => verdictOf(node) !== null || isOld(node, id),
+    hasAnswered: (node) => verdictOf(node) !== null,
     refuseObjections,
   }).finally(() => removeProposedRules(master.client).catch(() => undefined));
   refuseAbsentNodes(found, subject);

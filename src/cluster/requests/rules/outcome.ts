@@ -11,8 +11,7 @@ export interface HbaOutcome {
   readonly detail: string | null;
 }
 
-export const whySilent =
-  'it may lag in replay, run a release before 0.4.0, or lack the rights of deploy/grants.sql';
+export const whySilent = 'it may lag in replay, or lack the rights of deploy/grants.sql';
 
 export function outcomeOn({ name: node, away, hbaReport }: NodeAnswer, setAt: string): HbaOutcome {
   if (hbaReport?.applied === setAt) {

@@ -17,7 +17,6 @@ import { refusal } from '../../../terminal/refusals.js';
 import { formatDuration } from '../../../text/duration.js';
 import type { Session } from '../../connection/session.js';
 import { hasListener, tokenFileOf } from '../../polls/listeners.js';
-import { nodesIgnoringZones } from '../../polls/zones.js';
 import { refuseAbsentNodes, validateOnNodes } from '../change-procedure.js';
 import { type Answers, byMessage, type NodeAnswer, type NodeAnswers } from '../node-answers.js';
 import { tokenObstacles } from './http-token.js';
@@ -33,7 +32,7 @@ import {
   type TimingStep,
   timingSteps,
 } from './timing-plan.js';
-import { endsStrictMode, zoneModeProblems } from './zone-mode.js';
+import { zoneModeProblems } from './zone-mode.js';
 
 export interface Change {
   readonly master: Session;
@@ -94,9 +93,8 @@ export async function validateSettingsOnNodes(change: Change): Promise<Answers> 
   const ofZones = zoneModeProblems(before.cluster, changes);
   if (ofZones.length > 0) throw refusal(exitCodes.refused, ofZones);
   const hasAnswered = ({ report }: NodeAnswer, id: string): boolean => report?.trial?.id === id;
-  const refuseObjections = ({ cluster, nodes }: Answers, id: string): void => {
-    const ignored = endsStrictMode(before.cluster, changes) ? nodesIgnoringZones(cluster) : [];
-    const counted = nodes.filter((node) => hasAnswered(node, id) && !ignored.includes(node.name));
+  const refuseObjections = ({ nodes }: Answers, id: string): void => {
+    const counted = nodes.filter((node) => hasAnswered(node, id));
     const problems = byMessage(counted, ({ report }) => report?.trial?.problems ?? []);
     if (problems.length > 0) throw refusal(exitCodes.usage, problems);
   };

@@ -22,7 +22,7 @@ export interface SettingOutcome {
   readonly nodes: readonly NodeOutcome[];
 }
 
-export const whySilent = 'it may lag in replay, run release 0.2.0, or lack the rights of deploy/grants.sql';
+export const whySilent = 'it may lag in replay, or lack the rights of deploy/grants.sql';
 
 function stateOn({ name, setAt }: SettingRow, { away, report, poll }: NodeAnswer): Omit<NodeOutcome, 'node'> {
   if (report?.applied[name] === setAt) {

@@ -22,13 +22,6 @@ function isStrictAfter(cluster: ClusterPoll, changes: Changes): boolean {
   return changes[zoneMode]?.trim().toLowerCase() === 'strict';
 }
 
-/** True for the way out of strict mode. A worker of 0.4.0 does not know that setting, and must not block it. */
-export function endsStrictMode(cluster: ClusterPoll, changes: Changes): boolean {
-  return (
-    zoneModeOf(cluster) === 'strict' && !isStrictAfter(cluster, changes) && Object.keys(changes).length === 1
-  );
-}
-
 export function zoneModeProblems(cluster: ClusterPoll, changes: Changes): readonly string[] {
   if (!isStrictAfter(cluster, changes)) return [];
   const isNew = zoneModeOf(cluster) !== 'strict';
@@ -52,7 +45,7 @@ function memberProblem(cluster: ClusterPoll): string | null {
   const unknown = nodeNamesOf(cluster.registry).filter((name) => !answerOf(cluster, name)?.zoneMode);
   return unknown.length === 0
     ? null
-    : `${zoneMode} = strict needs a running server and a worker of 0.5.0 or later on ${unknown.join(', ')}`;
+    : `${zoneMode} = strict needs a running server and worker on ${unknown.join(', ')}`;
 }
 
 function waitProblem(cluster: ClusterPoll, desiredSync: NewDesiredSync): string | null {

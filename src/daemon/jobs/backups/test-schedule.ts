@@ -22,7 +22,7 @@ export interface Turn {
 
 /**
  * The standby that has waited longest goes first. After a failure it is the same node, because the fault may be its
- * own. The others follow step by step, because the first may have an older worker.
+ * own. The others follow step by step, because the first may have no worker.
  */
 export function testDueAt({ tests, standbys, node, everyMs, backupAt }: Turn): number {
   const [newest, result] = [tests.at(-1), lastResult(tests)];
