@@ -315,16 +315,6 @@ GateMayAcknowledge(XLogRecPtr lsn)
 	return GateHasLease() || (PermitConfirmed() >= lsn && PermitIsValid());
 }
 
-XLogRecPtr
-GateFlushPosition(void)
-{
-#if PG_VERSION_NUM >= 150000
-	return GetFlushRecPtr(NULL);
-#else
-	return GetFlushRecPtr();
-#endif
-}
-
 /*
  * A transaction without an ID or without WAL has changed nothing that a standby
  * gets.  PostgreSQL does not wait for it either.  VACUUM has an ID only for the

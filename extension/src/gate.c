@@ -14,6 +14,7 @@
 #include <time.h>
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "port/atomics.h"
@@ -82,6 +83,16 @@ uint64
 GateRun(void)
 {
 	return gate->run;
+}
+
+XLogRecPtr
+GateFlushPosition(void)
+{
+#if PG_VERSION_NUM >= 150000
+	return GetFlushRecPtr(NULL);
+#else
+	return GetFlushRecPtr();
+#endif
 }
 
 /* T is the longest wait of a commit.  The result is never 0. */

@@ -13,6 +13,8 @@
 /* The setting through which the worker gives its orders. */
 #define GATE_ORDER_NAME "pg_keeper.gate_order"
 
+#define NAMES_SETTING "synchronous_standby_names"
+
 /* After a longer wait, a subscription's publisher may have ended the connection. */
 #define GATE_QUICK_WAIT_MS 1000
 
@@ -21,6 +23,7 @@ extern bool gate_enabled;
 
 extern uint64 GateNow(void);
 extern uint64 GateRun(void);
+extern XLogRecPtr GateFlushPosition(void);
 extern int	GateFailoverMs(void);
 extern Size GateShmemSize(void);
 extern void GateShmemInit(void);
@@ -45,7 +48,6 @@ extern bool GateWriteMark(int wait_ms, int elevel);
 
 /* commit.c */
 extern bool GateIsPgkeeperSession(void);
-extern XLogRecPtr GateFlushPosition(void);
 extern bool GateMayAcknowledge(XLogRecPtr lsn);
 extern bool GateAsk(bool needs_lease);
 extern void GateBeforeIrreversible(void);
@@ -110,9 +112,9 @@ extern struct config_generic *GateLookUpSetting(const char *name);
 extern struct config_generic *GateFindSetting(const char *name);
 extern struct config_string *GateStringOf(struct config_generic *setting);
 extern struct config_real *GateRealOf(struct config_generic *setting);
+extern bool StandbyNamesAreUnset(void);
 
 /* standby_names.c */
-extern bool StandbyNamesAreUnset(void);
 extern void GateWatchStandbyNames(void);
 
 /* standby_start.c */

@@ -71,3 +71,9 @@ GateRealOf(struct config_generic *setting)
 	return (struct config_real *) setting;
 #endif
 }
+
+bool
+StandbyNamesAreUnset(void)
+{
+	return GateFindSetting(NAMES_SETTING)->source == PGC_S_DEFAULT;
+}

@@ -19,8 +19,6 @@
 #include "gate.h"
 #include "permit.h"
 
-#define NAMES_SETTING "synchronous_standby_names"
-
 static GucStringCheckHook prev_check_hook;
 static GucStringAssignHook prev_assign_hook;
 
@@ -42,12 +40,6 @@ assign_standby_names(const char *names, void *extra)
 	GateAssignStandbyNames(names, checked_source == PGC_S_DEFAULT);
 	PermitAssignStandbyNames(names);
 	StandbysAssignList(names);
-}
-
-bool
-StandbyNamesAreUnset(void)
-{
-	return GateFindSetting(NAMES_SETTING)->source == PGC_S_DEFAULT;
 }
 
 void
