@@ -195,8 +195,8 @@ wait_mode(bool is_commit)
 }
 
 /* Only WAL senders advance these positions. */
-static bool
-standbys_have(XLogRecPtr lsn, int mode)
+bool
+StandbysHave(XLogRecPtr lsn, int mode)
 {
 	XLogRecPtr	confirmed;
 
@@ -223,7 +223,7 @@ wait_for_standbys(XLogRecPtr lsn, Position position)
 	bool		is_commit = position == COMMIT_END;
 
 	for (int pause_ms = 0;
-		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !standbys_have(lsn, wait_mode(is_commit));
+		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !StandbysHave(lsn, wait_mode(is_commit));
 		 pause_ms = Min(MAX_STANDBY_POLL_MS, pause_ms + 1))
 	{
 		if (pause_ms > 0)
@@ -310,7 +310,7 @@ GateMayAcknowledge(XLogRecPtr lsn)
 {
 	if (!GateIsArmed())
 		return true;
-	if (GateHasStandbyNames() && !standbys_have(lsn, SYNC_REP_WAIT_FLUSH))
+	if (GateHasStandbyNames() && !StandbysHave(lsn, SYNC_REP_WAIT_FLUSH))
 		return false;
 	return GateHasLease() || (PermitConfirmed() >= lsn && PermitIsValid());
 }

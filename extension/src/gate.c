@@ -39,36 +39,8 @@
 /* A wait compares the clock with its deadline this often. */
 #define GATE_WAIT_SLICE_MS 100
 
-/* What the configuration files say about synchronous_standby_names. */
-typedef enum StandbyNames
-{
-	NAMES_UNSET,
-	NAMES_EMPTY,
-	NAMES_LISTED
-} StandbyNames;
-
-typedef struct GateState
-{
-	/* When shared memory was created.  An order must name this value. */
-	uint64		run;
-	/* The postmaster's value of pg_keeper.gate. */
-	pg_atomic_uint32 is_enabled;
-	/* The StandbyNames of the postmaster. */
-	pg_atomic_uint32 standby_names;
-	/* By the worker's last order, commits also wait for standbys with NAMES_UNSET. */
-	pg_atomic_uint32 keeps_sync;
-	/* The gate is open before this time. */
-	pg_atomic_uint64 open_until;
-	/* The longest wait of a commit; 0 if the gate is not armed. */
-	pg_atomic_uint32 wait_ms;
-	/* The wait_ms in the data directory. */
-	pg_atomic_uint32 marked_ms;
-	ConditionVariable changed;
-} GateState;
-
 bool		gate_enabled = true;
-
-static GateState *gate;
+GateState  *gate_shared;
 
 uint64
 GateNow(void)
@@ -82,7 +54,7 @@ GateNow(void)
 uint64
 GateRun(void)
 {
-	return gate->run;
+	return gate_shared->run;
 }
 
 XLogRecPtr
@@ -99,7 +71,7 @@ GateFlushPosition(void)
 int
 GateFailoverMs(void)
 {
-	int			wait_ms = pg_atomic_read_u32(&gate->wait_ms);
+	int			wait_ms = pg_atomic_read_u32(&gate_shared->wait_ms);
 
 	return Max(1, wait_ms);
 }
@@ -120,19 +92,19 @@ GateShmemInit(void)
 	bool		found;
 
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-	gate = ShmemInitStruct("pg_keeper gate", sizeof(GateState), &found);
+	gate_shared = ShmemInitStruct("pg_keeper gate", sizeof(GateState), &found);
 	if (!found)
 	{
 		int			wait_ms = GateReadMark();
 
-		gate->run = GateNow();
-		pg_atomic_init_u32(&gate->is_enabled, gate_enabled);
-		pg_atomic_init_u64(&gate->open_until, 0);
-		pg_atomic_init_u32(&gate->wait_ms, wait_ms);
-		pg_atomic_init_u32(&gate->marked_ms, wait_ms);
-		pg_atomic_init_u32(&gate->standby_names, NAMES_UNSET);
-		pg_atomic_init_u32(&gate->keeps_sync, false);
-		ConditionVariableInit(&gate->changed);
+		gate_shared->run = GateNow();
+		pg_atomic_init_u32(&gate_shared->is_enabled, gate_enabled);
+		pg_atomic_init_u64(&gate_shared->open_until, 0);
+		pg_atomic_init_u32(&gate_shared->wait_ms, wait_ms);
+		pg_atomic_init_u32(&gate_shared->marked_ms, wait_ms);
+		pg_atomic_init_u32(&gate_shared->standby_names, NAMES_UNSET);
+		pg_atomic_init_u32(&gate_shared->keeps_sync, false);
+		ConditionVariableInit(&gate_shared->changed);
 		GateAssignStandbyNames(SyncRepStandbyNames, StandbyNamesAreUnset());
 	}
 	LWLockRelease(AddinShmemInitLock);
@@ -175,24 +147,24 @@ GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync)
 				 errmsg("invalid order for the commit gate: \"%s\"", order),
 				 errhint("Only the pgkeeper worker sets %s. To switch the gate off, set pg_keeper.gate = off.",
 						 GATE_ORDER_NAME)));
-	if (run != gate->run)
+	if (run != gate_shared->run)
 		return;
 
 	/* A gate that opens must already know what its commits wait for. */
-	pg_atomic_exchange_u32(&gate->keeps_sync, keeps_sync);
+	pg_atomic_exchange_u32(&gate_shared->keeps_sync, keeps_sync);
 
 	/* The time comes next, so that arming never closes a gate by mistake. */
-	pg_atomic_write_u64(&gate->open_until, until);
+	pg_atomic_write_u64(&gate_shared->open_until, until);
 	pg_write_barrier();
-	pg_atomic_write_u32(&gate->wait_ms, wait_ms);
-	ConditionVariableBroadcast(&gate->changed);
+	pg_atomic_write_u32(&gate_shared->wait_ms, wait_ms);
+	ConditionVariableBroadcast(&gate_shared->changed);
 	PermitTakeOrder(permit_order, until);
 
 	/* A full disk must not close the gate, so a failure is only reported. */
-	if (pg_atomic_read_u32(&gate->marked_ms) == wait_ms)
+	if (pg_atomic_read_u32(&gate_shared->marked_ms) == wait_ms)
 		return;
 	if (GateWriteMark(wait_ms, warned ? DEBUG1 : WARNING))
-		pg_atomic_write_u32(&gate->marked_ms, wait_ms);
+		pg_atomic_write_u32(&gate_shared->marked_ms, wait_ms);
 	else
 		warned = true;
 }
@@ -205,16 +177,16 @@ GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync)
 void
 GateAssignEnabled(bool is_enabled, void *extra)
 {
-	if (!IsUnderPostmaster && gate != NULL)
-		pg_atomic_write_u32(&gate->is_enabled, is_enabled);
+	if (!IsUnderPostmaster && gate_shared != NULL)
+		pg_atomic_write_u32(&gate_shared->is_enabled, is_enabled);
 }
 
 /* The same for synchronous_standby_names; see standby_names.c. */
 void
 GateAssignStandbyNames(const char *names, bool is_unset)
 {
-	if (!IsUnderPostmaster && gate != NULL)
-		pg_atomic_exchange_u32(&gate->standby_names,
+	if (!IsUnderPostmaster && gate_shared != NULL)
+		pg_atomic_exchange_u32(&gate_shared->standby_names,
 							   is_unset ? NAMES_UNSET :
 							   names != NULL && names[0] != '\0' ? NAMES_LISTED : NAMES_EMPTY);
 }
@@ -226,11 +198,11 @@ GateAssignStandbyNames(const char *names, bool is_unset)
 bool
 GateHasStandbyNames(void)
 {
-	uint32		names = pg_atomic_read_u32(&gate->standby_names);
+	uint32		names = pg_atomic_read_u32(&gate_shared->standby_names);
 
 	pg_read_barrier();
 	return names == NAMES_LISTED ||
-		(names == NAMES_UNSET && pg_atomic_read_u32(&gate->keeps_sync) != 0);
+		(names == NAMES_UNSET && pg_atomic_read_u32(&gate_shared->keeps_sync) != 0);
 }
 
 /* Whether a commit of this process must wait for standbys. */
@@ -240,17 +212,17 @@ GateNeedsStandbys(void)
 	return SyncRepRequested() && GateHasStandbyNames();
 }
 
-static bool
-gate_is_enabled(void)
+bool
+GateIsEnabled(void)
 {
-	return gate == NULL ? gate_enabled : pg_atomic_read_u32(&gate->is_enabled) != 0;
+	return gate_shared == NULL ? gate_enabled : pg_atomic_read_u32(&gate_shared->is_enabled) != 0;
 }
 
 /* A signal handler may call this. */
 bool
 GateIsArmed(void)
 {
-	return gate_is_enabled() && pg_atomic_read_u32(&gate->wait_ms) > 0;
+	return GateIsEnabled() && pg_atomic_read_u32(&gate_shared->wait_ms) > 0;
 }
 
 /* Also true if the gate is not armed. */
@@ -263,7 +235,7 @@ GateHasLease(void)
 		return true;
 	pg_read_barrier();
 	/* Read the clock last.  A delay in between then errs towards closed. */
-	until = pg_atomic_read_u64(&gate->open_until);
+	until = pg_atomic_read_u64(&gate_shared->open_until);
 	return GateNow() < until;
 }
 
@@ -306,11 +278,11 @@ GateWait(bool needs_lease)
 	if (GateIsOpen(needs_lease))
 		return true;
 
-	deadline = GateNow() + pg_atomic_read_u32(&gate->wait_ms);
+	deadline = GateNow() + pg_atomic_read_u32(&gate_shared->wait_ms);
 	do
 	{
 		CHECK_FOR_INTERRUPTS();
-		ConditionVariablePrepareToSleep(&gate->changed);
+		ConditionVariablePrepareToSleep(&gate_shared->changed);
 		if (!GateIsOpen(needs_lease))
 			GateSleep(GATE_WAIT_SLICE_MS, PG_WAIT_EXTENSION);
 		ConditionVariableCancelSleep();
@@ -322,7 +294,7 @@ GateWait(bool needs_lease)
 void
 GateReportClosed(void)
 {
-	uint64		until = pg_atomic_read_u64(&gate->open_until);
+	uint64		until = pg_atomic_read_u64(&gate_shared->open_until);
 	uint64		now = GateNow();
 
 	if (PermitIsValid())
@@ -347,9 +319,9 @@ GateReportClosed(void)
 const char *
 GateShowState(void)
 {
-	if (!gate_is_enabled())
+	if (!GateIsEnabled())
 		return "off";
-	if (gate == NULL || !GateIsArmed())
+	if (gate_shared == NULL || !GateIsArmed())
 		return "unarmed";
 	return GateIsOpen(false) ? "open" : "closed";
 }
@@ -367,7 +339,7 @@ show_number(uint64 number)
 const char *
 GateShowRun(void)
 {
-	return show_number(gate == NULL ? 0 : gate->run);
+	return show_number(gate_shared == NULL ? 0 : gate_shared->run);
 }
 
 const char *

@@ -8,6 +8,9 @@
 #ifndef PG_KEEPER_GATE_H
 #define PG_KEEPER_GATE_H
 
+#include "port/atomics.h"
+#include "storage/condition_variable.h"
+
 #include "versions.h"
 
 /* The setting through which the worker gives its orders. */
@@ -18,8 +21,36 @@
 /* After a longer wait, a subscription's publisher may have ended the connection. */
 #define GATE_QUICK_WAIT_MS 1000
 
+/* What the configuration files say about synchronous_standby_names. */
+typedef enum StandbyNames
+{
+	NAMES_UNSET,
+	NAMES_EMPTY,
+	NAMES_LISTED
+} StandbyNames;
+
+typedef struct GateState
+{
+	/* When shared memory was created.  An order must name this value. */
+	uint64		run;
+	/* The postmaster's value of pg_keeper.gate. */
+	pg_atomic_uint32 is_enabled;
+	/* The StandbyNames of the postmaster. */
+	pg_atomic_uint32 standby_names;
+	/* By the worker's last order, commits also wait for standbys with NAMES_UNSET. */
+	pg_atomic_uint32 keeps_sync;
+	/* The gate is open before this time. */
+	pg_atomic_uint64 open_until;
+	/* The longest wait of a commit; 0 if the gate is not armed. */
+	pg_atomic_uint32 wait_ms;
+	/* The wait_ms in the data directory. */
+	pg_atomic_uint32 marked_ms;
+	ConditionVariable changed;
+} GateState;
+
 /* gate.c */
 extern bool gate_enabled;
+extern GateState *gate_shared;
 
 extern uint64 GateNow(void);
 extern uint64 GateRun(void);
@@ -32,6 +63,7 @@ extern void GateAssignEnabled(bool is_enabled, void *extra);
 extern void GateAssignStandbyNames(const char *names, bool is_unset);
 extern bool GateHasStandbyNames(void);
 extern bool GateNeedsStandbys(void);
+extern bool GateIsEnabled(void);
 extern bool GateIsArmed(void);
 extern bool GateHasLease(void);
 extern bool GateIsOpen(bool needs_lease);
@@ -48,6 +80,7 @@ extern bool GateWriteMark(int wait_ms, int elevel);
 
 /* commit.c */
 extern bool GateIsPgkeeperSession(void);
+extern bool StandbysHave(XLogRecPtr lsn, int mode);
 extern bool GateMayAcknowledge(XLogRecPtr lsn);
 extern bool GateAsk(bool needs_lease);
 extern void GateBeforeIrreversible(void);

@@ -25,8 +25,8 @@
 
 Permit	   *permit;
 
-static uint32
-hash_names(const char *names)
+uint32
+PermitHashNames(const char *names)
 {
 	return names == NULL ? 0 : hash_bytes((const unsigned char *) names, strlen(names));
 }
@@ -48,7 +48,7 @@ PermitShmemInit(void)
 	if (!found)
 	{
 		memset(permit, 0, sizeof(Permit));
-		pg_atomic_init_u32(&permit->names_hash, hash_names(SyncRepStandbyNames));
+		pg_atomic_init_u32(&permit->names_hash, PermitHashNames(SyncRepStandbyNames));
 		pg_atomic_init_u32(&permit->names_version, 0);
 		pg_atomic_init_u32(&permit->status, PERMIT_NONE);
 		pg_atomic_init_u32(&permit->permitted_version, 0);
@@ -68,7 +68,7 @@ PermitShmemInit(void)
 void
 PermitAssignStandbyNames(const char *names)
 {
-	uint32		hash = hash_names(names);
+	uint32		hash = PermitHashNames(names);
 
 	if (!IsUnderPostmaster && permit != NULL &&
 		pg_atomic_exchange_u32(&permit->names_hash, hash) != hash)
@@ -83,7 +83,7 @@ take_terms(const PermitOrder *order)
 
 	pg_read_barrier();
 	if (!GateIsArmed() || !GateHasLease() || RecoveryInProgress() ||
-		pg_atomic_read_u32(&permit->names_hash) != hash_names(order->names))
+		pg_atomic_read_u32(&permit->names_hash) != PermitHashNames(order->names))
 		return;
 	if (!permit->has_watcher)
 		permit->has_watcher = WatcherStart();

@@ -97,6 +97,7 @@ typedef struct SenderProgress
 /* permit.c */
 extern Permit *permit;
 
+extern uint32 PermitHashNames(const char *names);
 extern void PermitShmemRequest(void);
 extern void PermitShmemInit(void);
 extern void PermitAssignStandbyNames(const char *names);
