@@ -58,7 +58,6 @@ extern XLogRecPtr GateFlushPosition(void);
 extern int	GateFailoverMs(void);
 extern Size GateShmemSize(void);
 extern void GateShmemInit(void);
-extern void GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync);
 extern void GateAssignEnabled(bool is_enabled, void *extra);
 extern void GateAssignStandbyNames(const char *names, bool is_unset);
 extern bool GateHasStandbyNames(void);
@@ -73,6 +72,9 @@ extern void GateReportClosed(void);
 extern const char *GateShowState(void);
 extern const char *GateShowRun(void);
 extern const char *GateShowClock(void);
+
+/* gate_order.c */
+extern void GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync);
 
 /* mark.c */
 extern int	GateReadMark(void);

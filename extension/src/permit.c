@@ -12,7 +12,6 @@
 #include "postgres.h"
 
 #include "access/xact.h"
-#include "access/xlog.h"
 #include "common/hashfn.h"
 #include "miscadmin.h"
 #include "replication/syncrep.h"
@@ -73,49 +72,6 @@ PermitAssignStandbyNames(const char *names)
 	if (!IsUnderPostmaster && permit != NULL &&
 		pg_atomic_exchange_u32(&permit->names_hash, hash) != hash)
 		pg_atomic_fetch_add_u32(&permit->names_version, 1);
-}
-
-/* An order that arrives after its lease, or for other names, gives nothing. */
-static void
-take_terms(const PermitOrder *order)
-{
-	uint32		version = pg_atomic_read_u32(&permit->names_version);
-
-	pg_read_barrier();
-	if (!GateIsArmed() || !GateHasLease() || RecoveryInProgress() ||
-		pg_atomic_read_u32(&permit->names_hash) != PermitHashNames(order->names))
-		return;
-	if (!permit->has_watcher)
-		permit->has_watcher = WatcherStart();
-	permit->terms = order->terms;
-	pg_atomic_exchange_u32(&permit->permitted_version, version);
-	pg_atomic_exchange_u32(&permit->status,
-						   permit->has_watcher ? PERMIT_GIVEN : PERMIT_NO_WATCHER);
-}
-
-/*
- * Any text but a valid order withdraws the permit.  A worker that knows no
- * permits leaves the text empty.
- */
-void
-PermitTakeOrder(const char *text, uint64 lease_until)
-{
-	PermitOrder order;
-	uint64		ended_at = GateNow();
-
-	LWLockAcquire(permit->lock, LW_EXCLUSIVE);
-	ended_at = Min(ended_at, pg_atomic_read_u64(&permit->leased_until));
-	pg_atomic_write_u64(&permit->leased_until, Max(lease_until, ended_at));
-	if (PermitParseOrder(text, &order))
-	{
-		permit->renewed_at = Max(permit->renewed_at, order.renewed_at);
-		permit->probes = order.probes;
-		if (order.names != NULL)
-			take_terms(&order);
-	}
-	else
-		pg_atomic_write_u32(&permit->status, PERMIT_NONE);
-	LWLockRelease(permit->lock);
 }
 
 /* A gate that is switched off enforces no confirmation, so it has no permit. */

@@ -32,15 +32,6 @@ typedef struct PermitTerms
 	PermittedSender senders[PERMIT_MAX_SENDERS];
 } PermitTerms;
 
-typedef struct PermitOrder
-{
-	int64		renewed_at;
-	bool		probes;
-	/* The permitted synchronous_standby_names; NULL if the last terms stay. */
-	const char *names;
-	PermitTerms terms;
-} PermitOrder;
-
 typedef enum PermitStatus
 {
 	PERMIT_NONE,
@@ -101,13 +92,12 @@ extern uint32 PermitHashNames(const char *names);
 extern void PermitShmemRequest(void);
 extern void PermitShmemInit(void);
 extern void PermitAssignStandbyNames(const char *names);
-extern void PermitTakeOrder(const char *text, uint64 lease_until);
 extern bool PermitIsValid(void);
 extern bool PermitIsSpent(void);
 extern const char *PermitShowState(void);
 
 /* permit_order.c */
-extern bool PermitParseOrder(const char *text, PermitOrder *order);
+extern void PermitTakeOrder(const char *text, uint64 lease_until);
 
 /* progress.c */
 extern bool StandbysHaveAdvanced(void);

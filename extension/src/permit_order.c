@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * permit_order.c
- *	  Parses the value of pg_keeper.gate_permit.
+ *	  Takes the permit of an order, the value of pg_keeper.gate_permit.
  *
  * The value has these lines.  The first one alone keeps the present terms.
  *
@@ -14,7 +14,19 @@
  */
 #include "postgres.h"
 
+#include "access/xlog.h"
+
+#include "gate.h"
 #include "permit.h"
+
+typedef struct PermitOrder
+{
+	int64		renewed_at;
+	bool		probes;
+	/* The permitted synchronous_standby_names; NULL if the last terms stay. */
+	const char *names;
+	PermitTerms terms;
+} PermitOrder;
 
 static const char *
 next_line(const char *text)
@@ -25,8 +37,8 @@ next_line(const char *text)
 }
 
 /* Returns false if the text is no order.  The order points into the text. */
-bool
-PermitParseOrder(const char *text, PermitOrder *order)
+static bool
+parse_order(const char *text, PermitOrder *order)
 {
 	PermitTerms *terms = &order->terms;
 	long long	renewed_at;
@@ -57,4 +69,47 @@ PermitParseOrder(const char *text, PermitOrder *order)
 	}
 	order->names = next_line(text);
 	return order->names[0] != '\0';
+}
+
+/* An order that arrives after its lease, or for other names, gives nothing. */
+static void
+take_terms(const PermitOrder *order)
+{
+	uint32		version = pg_atomic_read_u32(&permit->names_version);
+
+	pg_read_barrier();
+	if (!GateIsArmed() || !GateHasLease() || RecoveryInProgress() ||
+		pg_atomic_read_u32(&permit->names_hash) != PermitHashNames(order->names))
+		return;
+	if (!permit->has_watcher)
+		permit->has_watcher = WatcherStart();
+	permit->terms = order->terms;
+	pg_atomic_exchange_u32(&permit->permitted_version, version);
+	pg_atomic_exchange_u32(&permit->status,
+						   permit->has_watcher ? PERMIT_GIVEN : PERMIT_NO_WATCHER);
+}
+
+/*
+ * Any text but a valid order withdraws the permit.  A worker that knows no
+ * permits leaves the text empty.
+ */
+void
+PermitTakeOrder(const char *text, uint64 lease_until)
+{
+	PermitOrder order;
+	uint64		ended_at = GateNow();
+
+	LWLockAcquire(permit->lock, LW_EXCLUSIVE);
+	ended_at = Min(ended_at, pg_atomic_read_u64(&permit->leased_until));
+	pg_atomic_write_u64(&permit->leased_until, Max(lease_until, ended_at));
+	if (parse_order(text, &order))
+	{
+		permit->renewed_at = Max(permit->renewed_at, order.renewed_at);
+		permit->probes = order.probes;
+		if (order.names != NULL)
+			take_terms(&order);
+	}
+	else
+		pg_atomic_write_u32(&permit->status, PERMIT_NONE);
+	LWLockRelease(permit->lock);
 }
