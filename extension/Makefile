@@ -45,7 +45,7 @@ $(info Leaving out the commit gate, pg_keeper.so: $(LEFT_OUT). pgkeeper works wi
 else
 MODULE_big = pg_keeper
 PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
-OBJS       = src/callbacks.o src/cancel.o src/commit.o src/distinct_standbys.o src/gate.o src/gate_order.o \
+OBJS       = src/callbacks.o src/cancel.o src/commit.o src/distinct_standbys.o src/gate.o src/gate_open.o src/gate_order.o \
              src/irreversible.o src/mark.o src/permit.o src/permit_order.o \
              src/pg_keeper.o src/pool_carrier.o src/pool_columns.o src/pool_refusals.o src/pool_session.o src/pool_settings.o \
              src/pool_statements.o src/pool_variables.o src/progress.o src/proxy_logins.o src/registry.o src/restore_command.o \

@@ -17,9 +17,7 @@
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "replication/syncrep.h"
-#include "replication/walsender_private.h"
 #include "storage/ipc.h"
-#include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
@@ -194,22 +192,6 @@ wait_mode(bool is_commit)
 	return SYNC_REP_WAIT_FLUSH;
 }
 
-/* Only WAL senders advance these positions. */
-bool
-StandbysHave(XLogRecPtr lsn, int mode)
-{
-	XLogRecPtr	confirmed;
-
-#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
-	confirmed = ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode];
-#else
-	LWLockAcquire(SyncRepLock, LW_SHARED);
-	confirmed = WalSndCtl->lsn[mode];
-	LWLockRelease(SyncRepLock);
-#endif
-	return confirmed >= lsn && DistinctStandbysHave(lsn, mode);
-}
-
 /*
  * PostgreSQL's wait for standbys may have ended too early, or never begun: the
  * checkpointer was late (standby_names.c), or a cancel request came just before
@@ -299,20 +281,6 @@ confirm(XLogRecPtr lsn, Position position)
 		end_without_answer();
 	if (is_late || ProcDiePending)
 		GateRestartSubscriptionOnError();
-}
-
-/*
- * The second check without a wait, for flushed WAL, and as if synchronous_commit
- * were on.
- */
-bool
-GateMayAcknowledge(XLogRecPtr lsn)
-{
-	if (!GateIsArmed())
-		return true;
-	if (GateHasStandbyNames() && !StandbysHave(lsn, SYNC_REP_WAIT_FLUSH))
-		return false;
-	return GateHasLease() || (PermitConfirmed() >= lsn && PermitIsValid());
 }
 
 /*

@@ -146,8 +146,8 @@ confirming_pid(WalSnd *sender, XLogRecPtr lsn, int mode)
  * For a position that PostgreSQL counts as confirmed.  It raises no error,
  * because it runs after a commit record.
  */
-bool
-DistinctStandbysHave(XLogRecPtr lsn, int mode)
+static bool
+distinct_standbys_have(XLogRecPtr lsn, int mode)
 {
 	int			needed = pg_atomic_read_u32(&shared->needed);
 	int			count = 0;
@@ -167,4 +167,20 @@ DistinctStandbysHave(XLogRecPtr lsn, int mode)
 			count++;
 	}
 	return count >= needed;
+}
+
+/* Only WAL senders advance these positions. */
+bool
+StandbysHave(XLogRecPtr lsn, int mode)
+{
+	XLogRecPtr	confirmed;
+
+#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
+	confirmed = ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode];
+#else
+	LWLockAcquire(SyncRepLock, LW_SHARED);
+	confirmed = WalSndCtl->lsn[mode];
+	LWLockRelease(SyncRepLock);
+#endif
+	return confirmed >= lsn && distinct_standbys_have(lsn, mode);
 }

@@ -16,26 +16,20 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "miscadmin.h"
-#include "pgstat.h"
 #include "port/atomics.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "storage/condition_variable.h"
-#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
 #include "gate.h"
-#include "permit.h"
 
 #ifdef CLOCK_BOOTTIME
 #define GATE_CLOCK CLOCK_BOOTTIME
 #else
 #define GATE_CLOCK CLOCK_MONOTONIC
 #endif
-
-/* A wait compares the clock with its deadline this often. */
-#define GATE_WAIT_SLICE_MS 100
 
 bool		gate_enabled = true;
 GateState  *gate_shared;
@@ -176,93 +170,6 @@ GateHasLease(void)
 	/* Read the clock last.  A delay in between then errs towards closed. */
 	until = pg_atomic_read_u64(&gate_shared->open_until);
 	return GateNow() < until;
-}
-
-/* A permit opens the gate only for what the standbys can confirm. */
-bool
-GateIsOpen(bool needs_lease)
-{
-	return GateHasLease() || (!needs_lease && PermitIsValid());
-}
-
-/*
- * ConditionVariableTimedSleep() would exit if the postmaster died, and that is
- * a PANIC after the commit record.
- */
-void
-GateSleep(long timeout_ms, uint32 wait_event)
-{
-	int			events = WaitLatch(MyLatch,
-								   WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-								   timeout_ms, wait_event);
-
-	ResetLatch(MyLatch);
-	if (events & WL_POSTMASTER_DEATH)
-	{
-		ProcDiePending = true;
-		InterruptPending = true;
-	}
-}
-
-/*
- * Returns true as soon as the gate is open, and false if it stays closed for
- * too long.  The wait can be cancelled unless the caller holds interrupts.
- */
-bool
-GateWait(bool needs_lease)
-{
-	uint64		deadline;
-	bool		is_open;
-
-	if (GateIsOpen(needs_lease))
-		return true;
-
-	deadline = GateNow() + pg_atomic_read_u32(&gate_shared->wait_ms);
-	do
-	{
-		CHECK_FOR_INTERRUPTS();
-		ConditionVariablePrepareToSleep(&gate_shared->changed);
-		if (!GateIsOpen(needs_lease))
-			GateSleep(GATE_WAIT_SLICE_MS, PG_WAIT_EXTENSION);
-		ConditionVariableCancelSleep();
-		is_open = GateIsOpen(needs_lease);
-	} while (!is_open && !ProcDiePending && GateNow() < deadline);
-	return is_open;
-}
-
-void
-GateReportClosed(void)
-{
-	uint64		until = pg_atomic_read_u64(&gate_shared->open_until);
-	uint64		now = GateNow();
-
-	if (PermitIsValid())
-		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-				 errmsg("cannot run this statement while the pgkeeper worker has no lease"),
-				 errdetail("Statements of this kind can have effects that a rollback does not undo. "
-						   "Other transactions commit as long as the standbys confirm them."),
-				 errhint("Run \"pgkeeper status\", and start the worker on this host.")));
-	ereport(ERROR,
-			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-			 errmsg("cannot commit because the commit gate of pgkeeper is closed"),
-			 until == 0 ?
-			 errdetail("No pgkeeper worker has confirmed that this server is the master. Another node may be.") :
-			 errdetail("The lease of this server ended %.1f s ago. Another node may be the master.",
-					   now > until ? (now - until) / 1000.0 : 0.0),
-			 errhint("Run \"pgkeeper status\", and start the worker (release 0.3.0 or newer) on this host. "
-					 "If you are sure that no other server is the master, run "
-					 "ALTER SYSTEM SET pg_keeper.gate = off and then SELECT pg_reload_conf().")));
-}
-
-const char *
-GateShowState(void)
-{
-	if (!GateIsEnabled())
-		return "off";
-	if (gate_shared == NULL || !GateIsArmed())
-		return "unarmed";
-	return GateIsOpen(false) ? "open" : "closed";
 }
 
 static const char *

@@ -65,13 +65,16 @@ extern bool GateNeedsStandbys(void);
 extern bool GateIsEnabled(void);
 extern bool GateIsArmed(void);
 extern bool GateHasLease(void);
+extern const char *GateShowRun(void);
+extern const char *GateShowClock(void);
+
+/* gate_open.c */
 extern bool GateIsOpen(bool needs_lease);
+extern bool GateMayAcknowledge(XLogRecPtr lsn);
 extern void GateSleep(long timeout_ms, uint32 wait_event);
 extern bool GateWait(bool needs_lease);
 extern void GateReportClosed(void);
 extern const char *GateShowState(void);
-extern const char *GateShowRun(void);
-extern const char *GateShowClock(void);
 
 /* gate_order.c */
 extern void GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync);
@@ -82,8 +85,6 @@ extern bool GateWriteMark(int wait_ms, int elevel);
 
 /* commit.c */
 extern bool GateIsPgkeeperSession(void);
-extern bool StandbysHave(XLogRecPtr lsn, int mode);
-extern bool GateMayAcknowledge(XLogRecPtr lsn);
 extern bool GateAsk(bool needs_lease);
 extern void GateBeforeIrreversible(void);
 extern void GateBeforeMessage(void);
@@ -112,7 +113,7 @@ extern Size StandbysShmemSize(void);
 extern void StandbysShmemInit(void);
 extern void StandbysAssignList(const char *names);
 extern void GateWatchSenderNames(void);
-extern bool DistinctStandbysHave(XLogRecPtr lsn, int mode);
+extern bool StandbysHave(XLogRecPtr lsn, int mode);
 
 /* irreversible.c */
 extern bool GateIsIrreversibleStatement(Node *stmt);
