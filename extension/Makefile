@@ -46,11 +46,11 @@ else
 MODULE_big = pg_keeper
 PG_CPPFLAGS = -I'$(SERVER_HEADERS)'
 OBJS       = src/callbacks.o src/cancel.o src/commit.o src/distinct_standbys.o src/gate.o src/gate_open.o src/gate_order.o \
-             src/irreversible.o src/mark.o src/permit.o src/permit_order.o \
-             src/pg_keeper.o src/pool_carrier.o src/pool_columns.o src/pool_refusals.o src/pool_session.o src/pool_settings.o \
-             src/pool_statements.o src/pool_variables.o src/progress.o src/proxy_logins.o src/registry.o src/restore_command.o \
-             src/secret_settings.o src/secret_tables.o src/senders.o src/settings.o \
-             src/same_history.o src/spent.o src/standby_names.o src/standby_start.o src/starvation.o src/subscription.o src/watcher.o
+             src/irreversible.o src/mark.o src/permit.o src/permit_order.o src/pg_keeper.o src/pool_carrier.o src/pool_columns.o \
+             src/pool_refusals.o src/pool_session.o src/pool_settings.o src/pool_statements.o src/pool_variables.o src/progress.o \
+             src/proxy_logins.o src/registry.o src/restore_command.o src/same_history.o src/secret_settings.o src/secret_tables.o \
+             src/senders.o src/settings.o src/spent.o src/standby_names.o src/standby_start.o src/starvation.o src/subscription.o \
+             src/watcher.o
 PGFILEDESC = "pg_keeper - the commit gate of pgkeeper"
 # The module has nothing that the JIT could inline, so it does not need clang.
 override with_llvm = no
@@ -67,7 +67,7 @@ REJECTED_FLAGS := $(shell for flag in $(filter -W% -f% -m%,$(CFLAGS)); do \
                     $(CC) -Werror -Wformat "$$flag" -fsyntax-only -x c /dev/null 2>/dev/null || echo "$$flag"; done)
 override CFLAGS := $(filter-out $(REJECTED_FLAGS),$(CFLAGS))
 endif
-$(OBJS): src/gate.h src/permit.h src/pool.h src/versions.h src/.built-for
+$(OBJS): $(wildcard src/*.h) src/.built-for
 
 # A server does not start with a module of another major version. So the objects of an earlier build for one are made again.
 .PHONY: always

@@ -19,7 +19,7 @@
 #include "fmgr.h"
 #include "nodes/execnodes.h"
 
-#include "gate.h"
+#include "commit.h"
 #include "pool.h"
 
 /*

@@ -31,6 +31,7 @@
 #include "tcop/tcopprot.h"
 #include "utils/timeout.h"
 
+#include "commit.h"
 #include "gate.h"
 
 /* A statement that still runs this long after its commit does more than return. */

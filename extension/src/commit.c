@@ -25,8 +25,10 @@
 #include "utils/guc.h"
 #include "utils/wait_event.h"
 
+#include "commit.h"
 #include "gate.h"
 #include "permit.h"
+#include "standbys.h"
 
 #define MAX_STANDBY_POLL_MS 20
 #define MAX_POLL_MS 100

@@ -25,7 +25,8 @@
 #include "utils/guc_tables.h"
 #include "utils/memutils.h"
 
-#include "gate.h"
+#include "settings.h"
+#include "standbys.h"
 
 /* src/core/model/types.ts has the same text. */
 #define COMMIT_HOLD "pgkeeper_hold"

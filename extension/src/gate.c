@@ -24,6 +24,7 @@
 #include "storage/shmem.h"
 
 #include "gate.h"
+#include "settings.h"
 
 #ifdef CLOCK_BOOTTIME
 #define GATE_CLOCK CLOCK_BOOTTIME

@@ -13,8 +13,10 @@
 #include "replication/syncrep.h"
 #include "storage/latch.h"
 
+#include "commit.h"
 #include "gate.h"
 #include "permit.h"
+#include "standbys.h"
 
 /* A wait compares the clock with its deadline this often. */
 #define GATE_WAIT_SLICE_MS 100

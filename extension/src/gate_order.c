@@ -10,7 +10,7 @@
 #include "access/xact.h"
 
 #include "gate.h"
-#include "permit.h"
+#include "orders.h"
 
 #define GATE_FOREVER PG_UINT64_MAX
 

@@ -14,7 +14,7 @@
 #include "nodes/parsenodes.h"
 #include "utils/fmgroids.h"
 
-#include "gate.h"
+#include "commit.h"
 
 static bool
 has_option(List *options, const char *name)

@@ -12,6 +12,8 @@
 #include "port/atomics.h"
 #include "storage/lwlock.h"
 
+#include "versions.h"
+
 #define PERMIT_MAX_SENDERS 64
 
 typedef struct PermittedSender
@@ -78,13 +80,6 @@ typedef struct Permit
 	int			unattended_ms;
 } Permit;
 
-/* How far a standby has written the WAL that one sender has sent it. */
-typedef struct SenderProgress
-{
-	int			pid;
-	XLogRecPtr	written;
-} SenderProgress;
-
 /* permit.c */
 extern Permit *permit;
 
@@ -95,28 +90,5 @@ extern void PermitAssignStandbyNames(const char *names);
 extern bool PermitIsValid(void);
 extern bool PermitIsSpent(void);
 extern const char *PermitShowState(void);
-
-/* permit_order.c */
-extern void PermitTakeOrder(const char *text, uint64 lease_until);
-
-/* progress.c */
-extern bool StandbysHaveAdvanced(void);
-
-/* senders.c */
-extern XLogRecPtr PermitConfirmed(void);
-extern int	PermitCountStreams(void);
-extern void PermitFindNewSenders(void);
-extern void PermitReadProgress(SenderProgress *progress);
-
-/* spent.c */
-extern void EndServerIfSpent(int failover_ms, int ran_ms);
-
-/* starvation.c */
-extern void WorkerListen(void);
-extern bool WorkerIsStarved(void);
-
-/* watcher.c */
-extern void WatcherOpenLibrary(void);
-extern bool WatcherStart(void);
 
 #endif							/* PG_KEEPER_PERMIT_H */

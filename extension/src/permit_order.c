@@ -17,7 +17,9 @@
 #include "access/xlog.h"
 
 #include "gate.h"
+#include "orders.h"
 #include "permit.h"
+#include "watcher.h"
 
 typedef struct PermitOrder
 {

@@ -12,6 +12,21 @@
  * function would be in the catalog, and so would replicate to nodes that lack
  * the library.
  *
+ * The other files form these layers, from the lowest up.  Each layer has one
+ * header, with a section for each of its files.  A file uses only lower layers,
+ * and earlier sections of its own header.  module-layers.test.ts reads this
+ * list, and enforces that.
+ *
+ *	settings.h		finds PostgreSQL's own settings
+ *	gate.h			shared state: the lease
+ *	permit.h		shared state: the permit
+ *	standbys.h		which standbys count, and what they have confirmed
+ *	watcher.h		the background worker that spends the permit
+ *	orders.h		takes the worker's orders
+ *	pool.h			keeps a pool's clients apart
+ *	commit.h		the checks around each commit
+ *	protections.h	logins, secrets, and the WAL that a standby takes
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -27,9 +42,14 @@
 #include "tcop/utility.h"
 #include "utils/guc.h"
 
+#include "commit.h"
 #include "gate.h"
+#include "orders.h"
 #include "permit.h"
 #include "pool.h"
+#include "protections.h"
+#include "standbys.h"
+#include "watcher.h"
 
 PG_MODULE_MAGIC;
 

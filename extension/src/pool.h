@@ -53,17 +53,10 @@ typedef enum PoolDescribed
 	POOL_PORTAL_DESCRIBED
 } PoolDescribed;
 
-/* pool_session.c */
-extern void PoolDefineSettings(void);
-extern void PoolBeforeCommit(void);
-
-/* pool_carrier.c */
-extern const char *PoolTrackParameters(const char *mark);
-extern void PoolReportWelcome(void);
-extern bool PoolFitsCarrier(List *entries);
-extern void PoolReportCarrier(List *entries, uint64 token);
-extern bool PoolReadReplay(const char *text, bool is_unused_session);
-extern void PoolApplyReplay(void);
+/* pool_variables.c */
+extern List *PoolChangedVariables(void);
+extern char *PoolCommittedValue(struct config_generic *variable);
+extern void PoolRemovePlaceholders(List *variables);
 
 /* pool_settings.c */
 extern PoolEntry *PoolMakeEntry(PoolEntryKind kind, const char *name, const char *value);
@@ -76,10 +69,13 @@ extern void PoolResetSettings(void);
 extern void PoolApplySettings(List *entries, List *login);
 extern void PoolRestoreLoginSettings(void);
 
-/* pool_variables.c */
-extern List *PoolChangedVariables(void);
-extern char *PoolCommittedValue(struct config_generic *variable);
-extern void PoolRemovePlaceholders(List *variables);
+/* pool_columns.c */
+extern bool PoolExpectsColumns(uint32 statement, uint32 columns, PoolDescribed described);
+extern bool PoolFindsColumnsChanged(uint32 statement, uint32 columns, bool has_failed);
+extern void PoolForgetOutdatedColumns(void);
+extern bool PoolColumnsHaveChanged(void);
+extern List *PoolColumnEntries(void);
+extern void PoolRestoreColumns(List *entries);
 
 /* pool_statements.c */
 extern void PoolNoteParse(void);
@@ -92,18 +88,22 @@ extern bool PoolDeallocate(const char *name, bool is_top_level);
 extern void PoolCheckPrepared(void);
 extern void PoolDropPrepared(void);
 
-/* pool_columns.c */
-extern bool PoolExpectsColumns(uint32 statement, uint32 columns, PoolDescribed described);
-extern bool PoolFindsColumnsChanged(uint32 statement, uint32 columns, bool has_failed);
-extern void PoolForgetOutdatedColumns(void);
-extern bool PoolColumnsHaveChanged(void);
-extern List *PoolColumnEntries(void);
-extern void PoolRestoreColumns(List *entries);
-
 /* pool_refusals.c */
 extern void PoolCheckUtility(Node *stmt);
 extern void PoolCheckFunction(Oid function);
 extern void PoolCheckTemporaryObjects(void);
 extern StringInfo PoolExplainError(const char *fields, bool has_reservation_expired);
+
+/* pool_carrier.c */
+extern const char *PoolTrackParameters(const char *mark);
+extern void PoolReportWelcome(void);
+extern bool PoolFitsCarrier(List *entries);
+extern void PoolReportCarrier(List *entries, uint64 token);
+extern bool PoolReadReplay(const char *text, bool is_unused_session);
+extern void PoolApplyReplay(void);
+
+/* pool_session.c */
+extern void PoolDefineSettings(void);
+extern void PoolBeforeCommit(void);
 
 #endif							/* PG_KEEPER_POOL_H */

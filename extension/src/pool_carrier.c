@@ -25,8 +25,8 @@
 #include "utils/memutils.h"
 #include "utils/varlena.h"
 
-#include "gate.h"
 #include "pool.h"
+#include "settings.h"
 
 /* Short names keep the reports at a session's start within one TCP segment. */
 #define PART_PREFIX "pgk.p"

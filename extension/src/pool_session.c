@@ -25,8 +25,8 @@
 #include "utils/memutils.h"
 #include "utils/timeout.h"
 
-#include "gate.h"
 #include "pool.h"
+#include "settings.h"
 
 /* A switchover waits 5 s for the pool's sessions. */
 #define MAX_RESERVATION_MS 3000

@@ -17,8 +17,8 @@
 #include "utils/memutils.h"
 #include "utils/plancache.h"
 
-#include "gate.h"
 #include "pool.h"
+#include "settings.h"
 
 /* The client's settings after its last transaction, in a context of their own. */
 static List *remembered = NIL;

@@ -15,6 +15,8 @@
 
 #include "gate.h"
 #include "permit.h"
+#include "standbys.h"
+#include "watcher.h"
 
 typedef struct Standby
 {

@@ -28,7 +28,7 @@
 #include "libpq/hba.h"
 #include "storage/fd.h"
 
-#include "gate.h"
+#include "protections.h"
 
 #define LIST_FILE "pgkeeper.proxies"
 #define GUARDED "guarded "

@@ -22,7 +22,7 @@
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
 
-#include "gate.h"
+#include "commit.h"
 
 /* pg_keeper.gives_way */
 bool		registry_gives_way = false;

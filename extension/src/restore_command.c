@@ -17,7 +17,8 @@
 #include "access/xlog.h"
 #include "utils/guc_tables.h"
 
-#include "gate.h"
+#include "protections.h"
+#include "settings.h"
 
 #define COMMAND_SETTING "restore_command"
 

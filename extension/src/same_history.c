@@ -34,6 +34,7 @@
 #include "utils/memutils.h"
 
 #include "gate.h"
+#include "protections.h"
 
 /* A message with WAL begins with 'w', its position, the end of the source's WAL, and a time. */
 #define HEADER_BYTES (1 + 3 * (int) sizeof(uint64))

@@ -14,7 +14,7 @@
 #include "access/xlogdefs.h"
 #include "utils/guc.h"
 
-#include "gate.h"
+#include "protections.h"
 
 /* A test compares this list with the worker's table of settings. */
 static const char *const names[] = {

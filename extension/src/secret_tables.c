@@ -38,7 +38,7 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-#include "gate.h"
+#include "protections.h"
 
 typedef struct SecretTable
 {

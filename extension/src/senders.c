@@ -21,6 +21,7 @@
 #include "storage/spin.h"
 
 #include "permit.h"
+#include "standbys.h"
 
 typedef struct SenderState
 {

@@ -10,7 +10,7 @@
 #include "access/xact.h"
 #include "utils/guc_tables.h"
 
-#include "gate.h"
+#include "settings.h"
 
 #if PG_VERSION_NUM < 160000
 /* The order of guc.c's array. */

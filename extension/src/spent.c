@@ -23,6 +23,7 @@
 
 #include "gate.h"
 #include "permit.h"
+#include "watcher.h"
 
 /* A fast shutdown ends the watcher, but a smart one does not. */
 static bool

@@ -18,6 +18,8 @@
 
 #include "gate.h"
 #include "permit.h"
+#include "settings.h"
+#include "standbys.h"
 
 static GucStringCheckHook prev_check_hook;
 static GucStringAssignHook prev_assign_hook;

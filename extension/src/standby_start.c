@@ -21,6 +21,7 @@
 #include "storage/fd.h"
 
 #include "gate.h"
+#include "protections.h"
 
 static bool
 exists(const char *path)

@@ -18,7 +18,7 @@
 #include "access/xact.h"
 
 #include "gate.h"
-#include "permit.h"
+#include "watcher.h"
 
 #define WINDOW_MS 1000
 

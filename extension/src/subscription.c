@@ -34,6 +34,7 @@
 #include "utils/timestamp.h"
 #include "utils/wait_event.h"
 
+#include "commit.h"
 #include "gate.h"
 
 /* The protocol's "standby status update". */

@@ -38,6 +38,8 @@
 
 #include "gate.h"
 #include "permit.h"
+#include "standbys.h"
+#include "watcher.h"
 
 #define WATCHER_NAME "pgkeeper watcher"
 #define REPORT_TICK_MS 20
