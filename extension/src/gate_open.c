@@ -107,7 +107,7 @@ GateReportClosed(void)
 			 errdetail("No pgkeeper worker has confirmed that this server is the master. Another node may be.") :
 			 errdetail("The lease of this server ended %.1f s ago. Another node may be the master.",
 					   now > until ? (now - until) / 1000.0 : 0.0),
-			 errhint("Run \"pgkeeper status\", and start the worker (release 0.3.0 or newer) on this host. "
+			 errhint("Run \"pgkeeper status\", and start the worker on this host. "
 					 "If you are sure that no other server is the master, run "
 					 "ALTER SYSTEM SET pg_keeper.gate = off and then SELECT pg_reload_conf().")));
 }

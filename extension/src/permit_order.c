@@ -92,8 +92,8 @@ take_terms(const PermitOrder *order)
 }
 
 /*
- * Any text but a valid order withdraws the permit.  A worker that knows no
- * permits leaves the text empty.
+ * Any text but a valid order withdraws the permit.  A worker that gives no
+ * permit leaves the text empty.
  */
 void
 PermitTakeOrder(const char *text, uint64 lease_until)

@@ -202,7 +202,7 @@ is_poll_of(const char *prefix)
 /*
  * Every poll of a worker reads this state, so it shows the watcher that a
  * standby's worker runs.  That worker sets poll_in_pause if it could not take
- * over.  One of 0.7.0 does so only in a pause.
+ * over.
  */
 static const char *
 show_gate_state(void)
@@ -216,7 +216,7 @@ show_gate_state(void)
 
 /*
  * Any role may set the permit's text, because only an order makes use of it.
- * A default of a database must not get into the session of an older worker.
+ * A default of a database or a role must never go with an order.
  */
 static bool
 check_permit(char **value, void **extra, GucSource source)

@@ -99,9 +99,9 @@ put_digits(char *text, int width, uint64 number)
 }
 
 /*
- * The name begins with "postgres", because the guards of all releases find the
- * server's processes by that.  The other 7 characters are the permit's validity,
- * the time, and the hundredths of T without a confirmation.
+ * The name begins with "postgres", because the guard finds the server's
+ * processes by that.  The other 7 characters are the permit's validity, the
+ * time, and the hundredths of T without a confirmation.
  */
 static void
 report(int failover_ms, int backdated_ms)
@@ -215,7 +215,10 @@ GateWatcherMain(Datum run)
 	int64		last = GateNow();
 	int			sleep_ms = 0;
 
-	/* The module of 0.7.0 looks for its watcher by name, and may find this copy. */
+	/*
+	 * A server keeps its module until it restarts.  That of 0.7.0 looks for
+	 * its watcher by name, and may find this copy, which has no shared state.
+	 */
 	if (library_fd < 0)
 		ereport(ERROR,
 				(errmsg("the pgkeeper watcher is not in the pg_keeper.so that this server has loaded"),
