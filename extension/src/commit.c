@@ -17,9 +17,7 @@
 #include "miscadmin.h"
 #include "replication/logicalworker.h"
 #include "replication/syncrep.h"
-#include "replication/walsender_private.h"
 #include "storage/ipc.h"
-#include "storage/lwlock.h"
 #include "storage/proc.h"
 #include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
@@ -27,8 +25,10 @@
 #include "utils/guc.h"
 #include "utils/wait_event.h"
 
+#include "commit.h"
 #include "gate.h"
 #include "permit.h"
+#include "standbys.h"
 
 #define MAX_STANDBY_POLL_MS 20
 #define MAX_POLL_MS 100
@@ -194,22 +194,6 @@ wait_mode(bool is_commit)
 	return SYNC_REP_WAIT_FLUSH;
 }
 
-/* Only WAL senders advance these positions. */
-static bool
-standbys_have(XLogRecPtr lsn, int mode)
-{
-	XLogRecPtr	confirmed;
-
-#ifdef PG_HAVE_8BYTE_SINGLE_COPY_ATOMICITY
-	confirmed = ((volatile WalSndCtlData *) WalSndCtl)->lsn[mode];
-#else
-	LWLockAcquire(SyncRepLock, LW_SHARED);
-	confirmed = WalSndCtl->lsn[mode];
-	LWLockRelease(SyncRepLock);
-#endif
-	return confirmed >= lsn && DistinctStandbysHave(lsn, mode);
-}
-
 /*
  * PostgreSQL's wait for standbys may have ended too early, or never begun: the
  * checkpointer was late (standby_names.c), or a cancel request came just before
@@ -223,7 +207,7 @@ wait_for_standbys(XLogRecPtr lsn, Position position)
 	bool		is_commit = position == COMMIT_END;
 
 	for (int pause_ms = 0;
-		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !standbys_have(lsn, wait_mode(is_commit));
+		 !ProcDiePending && GateIsArmed() && GateNeedsStandbys() && !StandbysHave(lsn, wait_mode(is_commit));
 		 pause_ms = Min(MAX_STANDBY_POLL_MS, pause_ms + 1))
 	{
 		if (pause_ms > 0)
@@ -299,30 +283,6 @@ confirm(XLogRecPtr lsn, Position position)
 		end_without_answer();
 	if (is_late || ProcDiePending)
 		GateRestartSubscriptionOnError();
-}
-
-/*
- * The second check without a wait, for flushed WAL, and as if synchronous_commit
- * were on.
- */
-bool
-GateMayAcknowledge(XLogRecPtr lsn)
-{
-	if (!GateIsArmed())
-		return true;
-	if (GateHasStandbyNames() && !standbys_have(lsn, SYNC_REP_WAIT_FLUSH))
-		return false;
-	return GateHasLease() || (PermitConfirmed() >= lsn && PermitIsValid());
-}
-
-XLogRecPtr
-GateFlushPosition(void)
-{
-#if PG_VERSION_NUM >= 150000
-	return GetFlushRecPtr(NULL);
-#else
-	return GetFlushRecPtr();
-#endif
 }
 
 /*

@@ -14,18 +14,17 @@
 #include <time.h>
 
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "miscadmin.h"
-#include "pgstat.h"
 #include "port/atomics.h"
 #include "replication/syncrep.h"
 #include "replication/walsender.h"
 #include "storage/condition_variable.h"
-#include "storage/latch.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
 
 #include "gate.h"
-#include "permit.h"
+#include "settings.h"
 
 #ifdef CLOCK_BOOTTIME
 #define GATE_CLOCK CLOCK_BOOTTIME
@@ -33,41 +32,8 @@
 #define GATE_CLOCK CLOCK_MONOTONIC
 #endif
 
-#define GATE_FOREVER PG_UINT64_MAX
-
-/* A wait compares the clock with its deadline this often. */
-#define GATE_WAIT_SLICE_MS 100
-
-/* What the configuration files say about synchronous_standby_names. */
-typedef enum StandbyNames
-{
-	NAMES_UNSET,
-	NAMES_EMPTY,
-	NAMES_LISTED
-} StandbyNames;
-
-typedef struct GateState
-{
-	/* When shared memory was created.  An order must name this value. */
-	uint64		run;
-	/* The postmaster's value of pg_keeper.gate. */
-	pg_atomic_uint32 is_enabled;
-	/* The StandbyNames of the postmaster. */
-	pg_atomic_uint32 standby_names;
-	/* By the worker's last order, commits also wait for standbys with NAMES_UNSET. */
-	pg_atomic_uint32 keeps_sync;
-	/* The gate is open before this time. */
-	pg_atomic_uint64 open_until;
-	/* The longest wait of a commit; 0 if the gate is not armed. */
-	pg_atomic_uint32 wait_ms;
-	/* The wait_ms in the data directory. */
-	pg_atomic_uint32 marked_ms;
-	ConditionVariable changed;
-} GateState;
-
 bool		gate_enabled = true;
-
-static GateState *gate;
+GateState  *gate_shared;
 
 uint64
 GateNow(void)
@@ -81,14 +47,24 @@ GateNow(void)
 uint64
 GateRun(void)
 {
-	return gate->run;
+	return gate_shared->run;
+}
+
+XLogRecPtr
+GateFlushPosition(void)
+{
+#if PG_VERSION_NUM >= 150000
+	return GetFlushRecPtr(NULL);
+#else
+	return GetFlushRecPtr();
+#endif
 }
 
 /* T is the longest wait of a commit.  The result is never 0. */
 int
 GateFailoverMs(void)
 {
-	int			wait_ms = pg_atomic_read_u32(&gate->wait_ms);
+	int			wait_ms = pg_atomic_read_u32(&gate_shared->wait_ms);
 
 	return Max(1, wait_ms);
 }
@@ -109,81 +85,22 @@ GateShmemInit(void)
 	bool		found;
 
 	LWLockAcquire(AddinShmemInitLock, LW_EXCLUSIVE);
-	gate = ShmemInitStruct("pg_keeper gate", sizeof(GateState), &found);
+	gate_shared = ShmemInitStruct("pg_keeper gate", sizeof(GateState), &found);
 	if (!found)
 	{
 		int			wait_ms = GateReadMark();
 
-		gate->run = GateNow();
-		pg_atomic_init_u32(&gate->is_enabled, gate_enabled);
-		pg_atomic_init_u64(&gate->open_until, 0);
-		pg_atomic_init_u32(&gate->wait_ms, wait_ms);
-		pg_atomic_init_u32(&gate->marked_ms, wait_ms);
-		pg_atomic_init_u32(&gate->standby_names, NAMES_UNSET);
-		pg_atomic_init_u32(&gate->keeps_sync, false);
-		ConditionVariableInit(&gate->changed);
+		gate_shared->run = GateNow();
+		pg_atomic_init_u32(&gate_shared->is_enabled, gate_enabled);
+		pg_atomic_init_u64(&gate_shared->open_until, 0);
+		pg_atomic_init_u32(&gate_shared->wait_ms, wait_ms);
+		pg_atomic_init_u32(&gate_shared->marked_ms, wait_ms);
+		pg_atomic_init_u32(&gate_shared->standby_names, NAMES_UNSET);
+		pg_atomic_init_u32(&gate_shared->keeps_sync, false);
+		ConditionVariableInit(&gate_shared->changed);
 		GateAssignStandbyNames(SyncRepStandbyNames, StandbyNamesAreUnset());
 	}
 	LWLockRelease(AddinShmemInitLock);
-}
-
-/* Returns false if the text is not a number of at most "most". */
-static bool
-parse_number(const char *text, uint64 most, uint64 *number)
-{
-	if (text[strspn(text, "0123456789")] != '\0')
-		return false;
-	errno = 0;
-	*number = strtoull(text, NULL, 10);
-	return errno == 0 && *number <= most;
-}
-
-/*
- * An order is "RUN WAIT_MS UNTIL".  UNTIL is a time of the gate's clock, or
- * "forever".  A WAIT_MS of 0 disarms the gate.
- *
- * An order for another run is ignored.  Its worker has not yet noticed that
- * the server was down.
- */
-void
-GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync)
-{
-	static bool warned = false;
-	char		words[4][24];
-	uint64		run;
-	uint64		wait_ms;
-	uint64		until = GATE_FOREVER;
-
-	if (sscanf(order, "%23s %23s %23s %23s", words[0], words[1], words[2], words[3]) != 3 ||
-		!parse_number(words[0], PG_UINT64_MAX, &run) ||
-		!parse_number(words[1], PG_INT32_MAX, &wait_ms) ||
-		(strcmp(words[2], "forever") != 0 &&
-		 !parse_number(words[2], PG_INT64_MAX, &until)))
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("invalid order for the commit gate: \"%s\"", order),
-				 errhint("Only the pgkeeper worker sets %s. To switch the gate off, set pg_keeper.gate = off.",
-						 GATE_ORDER_NAME)));
-	if (run != gate->run)
-		return;
-
-	/* A gate that opens must already know what its commits wait for. */
-	pg_atomic_exchange_u32(&gate->keeps_sync, keeps_sync);
-
-	/* The time comes next, so that arming never closes a gate by mistake. */
-	pg_atomic_write_u64(&gate->open_until, until);
-	pg_write_barrier();
-	pg_atomic_write_u32(&gate->wait_ms, wait_ms);
-	ConditionVariableBroadcast(&gate->changed);
-	PermitTakeOrder(permit_order, until);
-
-	/* A full disk must not close the gate, so a failure is only reported. */
-	if (pg_atomic_read_u32(&gate->marked_ms) == wait_ms)
-		return;
-	if (GateWriteMark(wait_ms, warned ? DEBUG1 : WARNING))
-		pg_atomic_write_u32(&gate->marked_ms, wait_ms);
-	else
-		warned = true;
 }
 
 /*
@@ -194,16 +111,16 @@ GateTakeOrder(const char *order, const char *permit_order, bool keeps_sync)
 void
 GateAssignEnabled(bool is_enabled, void *extra)
 {
-	if (!IsUnderPostmaster && gate != NULL)
-		pg_atomic_write_u32(&gate->is_enabled, is_enabled);
+	if (!IsUnderPostmaster && gate_shared != NULL)
+		pg_atomic_write_u32(&gate_shared->is_enabled, is_enabled);
 }
 
 /* The same for synchronous_standby_names; see standby_names.c. */
 void
 GateAssignStandbyNames(const char *names, bool is_unset)
 {
-	if (!IsUnderPostmaster && gate != NULL)
-		pg_atomic_exchange_u32(&gate->standby_names,
+	if (!IsUnderPostmaster && gate_shared != NULL)
+		pg_atomic_exchange_u32(&gate_shared->standby_names,
 							   is_unset ? NAMES_UNSET :
 							   names != NULL && names[0] != '\0' ? NAMES_LISTED : NAMES_EMPTY);
 }
@@ -215,11 +132,11 @@ GateAssignStandbyNames(const char *names, bool is_unset)
 bool
 GateHasStandbyNames(void)
 {
-	uint32		names = pg_atomic_read_u32(&gate->standby_names);
+	uint32		names = pg_atomic_read_u32(&gate_shared->standby_names);
 
 	pg_read_barrier();
 	return names == NAMES_LISTED ||
-		(names == NAMES_UNSET && pg_atomic_read_u32(&gate->keeps_sync) != 0);
+		(names == NAMES_UNSET && pg_atomic_read_u32(&gate_shared->keeps_sync) != 0);
 }
 
 /* Whether a commit of this process must wait for standbys. */
@@ -229,17 +146,17 @@ GateNeedsStandbys(void)
 	return SyncRepRequested() && GateHasStandbyNames();
 }
 
-static bool
-gate_is_enabled(void)
+bool
+GateIsEnabled(void)
 {
-	return gate == NULL ? gate_enabled : pg_atomic_read_u32(&gate->is_enabled) != 0;
+	return gate_shared == NULL ? gate_enabled : pg_atomic_read_u32(&gate_shared->is_enabled) != 0;
 }
 
 /* A signal handler may call this. */
 bool
 GateIsArmed(void)
 {
-	return gate_is_enabled() && pg_atomic_read_u32(&gate->wait_ms) > 0;
+	return GateIsEnabled() && pg_atomic_read_u32(&gate_shared->wait_ms) > 0;
 }
 
 /* Also true if the gate is not armed. */
@@ -252,95 +169,8 @@ GateHasLease(void)
 		return true;
 	pg_read_barrier();
 	/* Read the clock last.  A delay in between then errs towards closed. */
-	until = pg_atomic_read_u64(&gate->open_until);
+	until = pg_atomic_read_u64(&gate_shared->open_until);
 	return GateNow() < until;
-}
-
-/* A permit opens the gate only for what the standbys can confirm. */
-bool
-GateIsOpen(bool needs_lease)
-{
-	return GateHasLease() || (!needs_lease && PermitIsValid());
-}
-
-/*
- * ConditionVariableTimedSleep() would exit if the postmaster died, and that is
- * a PANIC after the commit record.
- */
-void
-GateSleep(long timeout_ms, uint32 wait_event)
-{
-	int			events = WaitLatch(MyLatch,
-								   WL_LATCH_SET | WL_TIMEOUT | WL_POSTMASTER_DEATH,
-								   timeout_ms, wait_event);
-
-	ResetLatch(MyLatch);
-	if (events & WL_POSTMASTER_DEATH)
-	{
-		ProcDiePending = true;
-		InterruptPending = true;
-	}
-}
-
-/*
- * Returns true as soon as the gate is open, and false if it stays closed for
- * too long.  The wait can be cancelled unless the caller holds interrupts.
- */
-bool
-GateWait(bool needs_lease)
-{
-	uint64		deadline;
-	bool		is_open;
-
-	if (GateIsOpen(needs_lease))
-		return true;
-
-	deadline = GateNow() + pg_atomic_read_u32(&gate->wait_ms);
-	do
-	{
-		CHECK_FOR_INTERRUPTS();
-		ConditionVariablePrepareToSleep(&gate->changed);
-		if (!GateIsOpen(needs_lease))
-			GateSleep(GATE_WAIT_SLICE_MS, PG_WAIT_EXTENSION);
-		ConditionVariableCancelSleep();
-		is_open = GateIsOpen(needs_lease);
-	} while (!is_open && !ProcDiePending && GateNow() < deadline);
-	return is_open;
-}
-
-void
-GateReportClosed(void)
-{
-	uint64		until = pg_atomic_read_u64(&gate->open_until);
-	uint64		now = GateNow();
-
-	if (PermitIsValid())
-		ereport(ERROR,
-				(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-				 errmsg("cannot run this statement while the pgkeeper worker has no lease"),
-				 errdetail("Statements of this kind can have effects that a rollback does not undo. "
-						   "Other transactions commit as long as the standbys confirm them."),
-				 errhint("Run \"pgkeeper status\", and start the worker on this host.")));
-	ereport(ERROR,
-			(errcode(ERRCODE_READ_ONLY_SQL_TRANSACTION),
-			 errmsg("cannot commit because the commit gate of pgkeeper is closed"),
-			 until == 0 ?
-			 errdetail("No pgkeeper worker has confirmed that this server is the master. Another node may be.") :
-			 errdetail("The lease of this server ended %.1f s ago. Another node may be the master.",
-					   now > until ? (now - until) / 1000.0 : 0.0),
-			 errhint("Run \"pgkeeper status\", and start the worker (release 0.3.0 or newer) on this host. "
-					 "If you are sure that no other server is the master, run "
-					 "ALTER SYSTEM SET pg_keeper.gate = off and then SELECT pg_reload_conf().")));
-}
-
-const char *
-GateShowState(void)
-{
-	if (!gate_is_enabled())
-		return "off";
-	if (gate == NULL || !GateIsArmed())
-		return "unarmed";
-	return GateIsOpen(false) ? "open" : "closed";
 }
 
 static const char *
@@ -356,7 +186,7 @@ show_number(uint64 number)
 const char *
 GateShowRun(void)
 {
-	return show_number(gate == NULL ? 0 : gate->run);
+	return show_number(gate_shared == NULL ? 0 : gate_shared->run);
 }
 
 const char *

@@ -12,6 +12,8 @@
 #include "port/atomics.h"
 #include "storage/lwlock.h"
 
+#include "versions.h"
+
 #define PERMIT_MAX_SENDERS 64
 
 typedef struct PermittedSender
@@ -31,15 +33,6 @@ typedef struct PermitTerms
 	int			sender_count;
 	PermittedSender senders[PERMIT_MAX_SENDERS];
 } PermitTerms;
-
-typedef struct PermitOrder
-{
-	int64		renewed_at;
-	bool		probes;
-	/* The permitted synchronous_standby_names; NULL if the last terms stay. */
-	const char *names;
-	PermitTerms terms;
-} PermitOrder;
 
 typedef enum PermitStatus
 {
@@ -87,45 +80,15 @@ typedef struct Permit
 	int			unattended_ms;
 } Permit;
 
-/* How far a standby has written the WAL that one sender has sent it. */
-typedef struct SenderProgress
-{
-	int			pid;
-	XLogRecPtr	written;
-} SenderProgress;
-
 /* permit.c */
 extern Permit *permit;
 
+extern uint32 PermitHashNames(const char *names);
 extern void PermitShmemRequest(void);
 extern void PermitShmemInit(void);
 extern void PermitAssignStandbyNames(const char *names);
-extern void PermitTakeOrder(const char *text, uint64 lease_until);
 extern bool PermitIsValid(void);
 extern bool PermitIsSpent(void);
 extern const char *PermitShowState(void);
-
-/* permit_order.c */
-extern bool PermitParseOrder(const char *text, PermitOrder *order);
-
-/* progress.c */
-extern bool StandbysHaveAdvanced(void);
-
-/* senders.c */
-extern XLogRecPtr PermitConfirmed(void);
-extern int	PermitCountStreams(void);
-extern void PermitFindNewSenders(void);
-extern void PermitReadProgress(SenderProgress *progress);
-
-/* spent.c */
-extern void EndServerIfSpent(int failover_ms, int ran_ms);
-
-/* starvation.c */
-extern void WorkerListen(void);
-extern bool WorkerIsStarved(void);
-
-/* watcher.c */
-extern void WatcherOpenLibrary(void);
-extern bool WatcherStart(void);
 
 #endif							/* PG_KEEPER_PERMIT_H */

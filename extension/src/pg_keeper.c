@@ -12,6 +12,21 @@
  * function would be in the catalog, and so would replicate to nodes that lack
  * the library.
  *
+ * The other files form these layers, from the lowest up.  Each layer has one
+ * header, with a section for each of its files.  A file uses only lower layers,
+ * and earlier sections of its own header.  module-layers.test.ts reads this
+ * list, and enforces that.
+ *
+ *	settings.h		finds PostgreSQL's own settings
+ *	gate.h			shared state: the lease
+ *	permit.h		shared state: the permit
+ *	standbys.h		which standbys count, and what they have confirmed
+ *	watcher.h		the background worker that spends the permit
+ *	orders.h		takes the worker's orders
+ *	pool.h			keeps a pool's clients apart
+ *	commit.h		the checks around each commit
+ *	protections.h	logins, secrets, and the WAL that a standby takes
+ *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
@@ -27,9 +42,14 @@
 #include "tcop/utility.h"
 #include "utils/guc.h"
 
+#include "commit.h"
 #include "gate.h"
+#include "orders.h"
 #include "permit.h"
 #include "pool.h"
+#include "protections.h"
+#include "standbys.h"
+#include "watcher.h"
 
 PG_MODULE_MAGIC;
 
@@ -182,7 +202,7 @@ is_poll_of(const char *prefix)
 /*
  * Every poll of a worker reads this state, so it shows the watcher that a
  * standby's worker runs.  That worker sets poll_in_pause if it could not take
- * over.  One of 0.7.0 does so only in a pause.
+ * over.
  */
 static const char *
 show_gate_state(void)
@@ -196,7 +216,7 @@ show_gate_state(void)
 
 /*
  * Any role may set the permit's text, because only an order makes use of it.
- * A default of a database must not get into the session of an older worker.
+ * A default of a database or a role must never go with an order.
  */
 static bool
 check_permit(char **value, void **extra, GucSource source)

@@ -10,7 +10,7 @@
 #include "access/xact.h"
 #include "utils/guc_tables.h"
 
-#include "gate.h"
+#include "settings.h"
 
 #if PG_VERSION_NUM < 160000
 /* The order of guc.c's array. */
@@ -70,4 +70,10 @@ GateRealOf(struct config_generic *setting)
 #else
 	return (struct config_real *) setting;
 #endif
+}
+
+bool
+StandbyNamesAreUnset(void)
+{
+	return GateFindSetting(NAMES_SETTING)->source == PGC_S_DEFAULT;
 }
