@@ -2,6 +2,7 @@
  * Finds lines and environment variables that look like a setting of pgkeeper but have no effect. PostgreSQL
  * accepts any name with a dot, and the shell any variable, so nothing else would report them.
  */
+import leven from 'leven';
 import type { FileEntry } from '../process/configuration-file.js';
 import { definitionOf, definitions, environmentName } from './settings.js';
 
@@ -40,28 +41,14 @@ export function misspeltVariables(env: NodeJS.ProcessEnv): readonly string[] {
 /** What follows the product's name, or a name within two typing errors of it. Null for any other name. */
 function withoutPrefix(name: string): string | null {
   const [, prefix = '', bare = ''] = /^((?:pg[_.-])?[^_.]+)[_.](.+)$/.exec(name) ?? [];
-  const errors = distance(prefix.replace(/[_.-]/, ''), 'pgkeeper');
+  const errors = leven(prefix.replace(/[_.-]/, ''), 'pgkeeper');
   return errors === 0 || (errors <= 2 && definitionOf(bare) !== undefined) ? bare : null;
 }
 
 /** Ends a message with the nearest setting, spelt by `spell`, if one is near. */
 export function suggestion(bare: string, spell: (name: string) => string): string {
   const [near] = definitions
-    .map(({ name }) => ({ name, distance: distance(bare, name) }))
+    .map(({ name }) => ({ name, distance: leven(bare, name) }))
     .sort((a, b) => a.distance - b.distance);
   return near !== undefined && near.distance <= 3 ? `; do you mean ${spell(near.name)}?` : '';
-}
-
-/** Levenshtein. */
-export function distance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, i) => i);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const replace = (row[j - 1] ?? 0) + (a.charAt(i - 1) === b.charAt(j - 1) ? 0 : 1);
-      next.push(Math.min(replace, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
 }

@@ -64,19 +64,6 @@ export function tableLines(
   );
 }
 
-/** Wraps a sentence at spaces to the terminal's width, and indents the continuation lines. */
-export function wrapped(text: string, indent: string, width = process.stdout.columns || 100): string {
-  const lines: string[] = [];
-  let line = '';
-  for (const word of text.split(' ')) {
-    if (line !== '' && indent.length + line.length + 1 + word.length > width) {
-      lines.push(line);
-      line = word;
-    } else line = line === '' ? word : `${line} ${word}`;
-  }
-  return [...lines, line].join(`\n${indent}`);
-}
-
 /** Returns '1 problem' or '2 problems'. Pass `several` to spell out the plural. */
 export function counted(count: number, what: string, several = `${what}s`): string {
   return `${count} ${count === 1 ? what : several}`;

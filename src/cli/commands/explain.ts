@@ -13,7 +13,8 @@ import { pollFollowing } from '../../cluster/polls/following-probe.js';
 import { pollMoveFacts } from '../../cluster/polls/move-facts.js';
 import { pollFromAnywhere, printNotes } from '../../cluster/polls/server-down.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
-import { print, printJson, wrapped } from '../../terminal/output.js';
+import { print, printJson } from '../../terminal/output.js';
+import { wrapped } from '../../terminal/wrapped.js';
 import { formatBytes } from '../../text/bytes.js';
 
 export interface ExplainOptions extends ConnectionOptions {

@@ -37,9 +37,10 @@ import {
 } from '../../postgres/voting/operator-lock.js';
 import { confirm } from '../../terminal/confirmation.js';
 import { CommandFailure, type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { print, printJson, printStderr, wrapped } from '../../terminal/output.js';
+import { print, printJson, printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
 import { unknownNode } from '../../terminal/unknown-node.js';
+import { wrapped } from '../../terminal/wrapped.js';
 import { regainLeaseAdvice, replaceMasterAdvice } from '../../text/lease-advice.js';
 import { howTo } from '../../text/platform-advice.js';
 import { parseState } from '../../text/worker-state.js';

@@ -3,8 +3,9 @@
 import type { Account } from '../../process/accounts.js';
 import { actingAs } from '../../process/change-user.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
-import { printStderr, wrapped } from '../../terminal/output.js';
+import { printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
+import { wrapped } from '../../terminal/wrapped.js';
 import { messageOf } from '../../text/error-text.js';
 
 /** A step must be safe to repeat, because an interrupted command is finished by running it again. */

@@ -4,7 +4,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { counted, formatBytes, tableLines, wrapped } from '../../../src/terminal/output.js';
+import { counted, formatBytes, tableLines } from '../../../src/terminal/output.js';
+import { wrapped } from '../../../src/terminal/wrapped.js';
 import { environment, program } from '../../support/command-line.js';
 import { type Row, ScriptedServer } from '../../support/scripted-server.js';
 
@@ -38,6 +39,8 @@ test('long sentences are wrapped at blanks and no word is lost', () => {
   const lines = wrapped(text, '  ', 12).split('\n');
   assert.ok(lines.every((line) => line.length <= 12));
   assert.equal(lines.map((line) => line.trim()).join(' '), text);
+  // A reader pastes such a path, so its bytes must stay.
+  assert.equal(wrapped('rm  /srv/e\u0301', '', 80), 'rm  /srv/e\u0301');
 });
 
 test('a count of one takes the singular', () => {

@@ -9,7 +9,8 @@ import type { LoadedSettings } from '../../../settings/load.js';
 import { maskConsoles } from '../../../settings/pgbouncer.js';
 import { definitions, type SettingName } from '../../../settings/settings.js';
 import { describeSource } from '../../../settings/sources.js';
-import { counted, wrapped } from '../../../terminal/output.js';
+import { counted } from '../../../terminal/output.js';
+import { wrapped } from '../../../terminal/wrapped.js';
 import { byCause, type Cause, mergeFindings } from './causes.js';
 
 export interface Report {

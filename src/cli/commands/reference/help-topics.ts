@@ -2,7 +2,8 @@
  * Finds the reason codes, settings and terms that `pgkeeper help` explains. This is the entry of a separate bundle, because
  * a worker keeps the whole main bundle in memory.
  */
-import { distance, inFile } from '../../../settings/misspellings.js';
+import leven from 'leven';
+import { inFile } from '../../../settings/misspellings.js';
 import { definitionOf, definitions } from '../../../settings/settings.js';
 import { glossary } from '../../../text/glossary.js';
 import { codeHelp } from './code-help.js';
@@ -66,7 +67,7 @@ export function nearestNames(word: string, commands: readonly string[]): readonl
   const key = keyOf(word);
   if (key.length < 3) return [];
   return [...new Set([...commands, ...topicNames])]
-    .map((name) => ({ name, errors: distance(key, keyOf(name)) }))
+    .map((name) => ({ name, errors: leven(key, keyOf(name)) }))
     .filter(({ name, errors }) => errors <= Math.min(3, key.length / 3) || keyOf(name).includes(key))
     .sort((a, b) => a.errors - b.errors)
     .slice(0, maxSuggestions)

@@ -1,7 +1,7 @@
 /** Lays out a topic of `pgkeeper help` for a terminal. */
 import { existsSync } from 'node:fs';
-import { wrapped } from '../../../terminal/output.js';
 import { shippedFile } from '../../../terminal/version.js';
+import { wrapped } from '../../../terminal/wrapped.js';
 
 /** Wraps to the width of the commands' help. */
 export function paragraph(text: string): string {

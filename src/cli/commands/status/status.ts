@@ -9,7 +9,8 @@ import { pollFromAnywhere, pollWithFallback, printNotes } from '../../../cluster
 import { maskConninfo } from '../../../core/formats/conninfo.js';
 import type { KnownNode } from '../../../process/known-nodes.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
-import { print, printJson, printStderr, wrapped } from '../../../terminal/output.js';
+import { print, printJson, printStderr } from '../../../terminal/output.js';
+import { wrapped } from '../../../terminal/wrapped.js';
 import { parseDuration } from '../../../text/duration.js';
 import { messageOf } from '../../../text/error-text.js';
 import { pipeLines, terminalLines } from './table.js';

@@ -2,7 +2,8 @@
 
 import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/diagnosis/cluster-status.js';
 import { syncText } from '../../../cluster/polls/sync-set.js';
-import { type Cell, formatBytes, tableLines, wrapped } from '../../../terminal/output.js';
+import { type Cell, formatBytes, tableLines } from '../../../terminal/output.js';
+import { wrapped } from '../../../terminal/wrapped.js';
 import { ageText, formatDuration } from '../../../text/duration.js';
 import { parseState } from '../../../text/worker-state.js';
 
