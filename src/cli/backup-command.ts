@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { type Finish, wrongUsage } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
 import { addRepositoryOptions, repositoryOptionNames } from './repository-flags.js';
-import { addSteps } from './steps.js';
+import { addStep } from './steps.js';
 
 const onlyForSetup = [...repositoryOptionNames, 'reuseRepository', 'restart', 'dryRun'];
 const notForSetup = ['full', 'wait', 'host', 'port', 'username', 'dbname', 'password'];
@@ -12,20 +12,6 @@ export function addBackup(program: Command, finish: Finish): void {
   const command = program
     .command('backup')
     .summary('Set up backups, take one now, or list what can be restored');
-  addSteps(command, {
-    setup: {
-      description:
-        'Turn on WAL archiving and scheduled backups with pgBackRest. Run it as root on each host. ' +
-        'By default, the master takes a backup every day at 02:00 UTC. The setting pg_keeper.backup_at changes ' +
-        'the time, and pg_keeper.backup_every changes the interval.',
-      without: notForSetup,
-    },
-    now: { description: 'Let the master take a backup now, and wait until it is done. Run it on any node.' },
-    list: {
-      description:
-        "Show the backups, the times that you can restore, and the result of the last restore test. Run it on a node's host.",
-    },
-  });
   addConnectionOptions(command, () => command.args[0] === 'setup');
   addRepositoryOptions(command, 'setup: ')
     .option('--restart', 'setup: if archiving needs a restart of the servers, restart them without asking')
@@ -42,12 +28,30 @@ export function addBackup(program: Command, finish: Finish): void {
       '2min',
     )
     .option('-D, --data-directory <dir>', "setup, list: the node's data directory (default: detected)")
-    .option('--json', 'print JSON')
-    .action(async (step, options) => {
-      refuseOptions(command, step, step === 'setup' ? notForSetup : onlyForSetup);
-      if (step === 'setup') finish(await (await import('../setup/backup/setup.js')).runBackupSetup(options));
-      else if (step === 'now') finish(await (await import('./commands/backup/now.js')).runBackupNow(options));
-      else finish(await (await import('./commands/backup/list.js')).runBackupList(options));
+    .option('--json', 'print JSON');
+  addStep(command, 'setup', notForSetup)
+    .description(
+      'Turn on WAL archiving and scheduled backups with pgBackRest. Run it as root on each host. ' +
+        'By default, the master takes a backup every day at 02:00 UTC. The setting pg_keeper.backup_at changes ' +
+        'the time, and pg_keeper.backup_every changes the interval.',
+    )
+    .action(async () => {
+      refuseOptions(command, 'setup', notForSetup);
+      finish(await (await import('../setup/backup/setup.js')).runBackupSetup(command.opts()));
+    });
+  addStep(command, 'now')
+    .description('Let the master take a backup now, and wait until it is done. Run it on any node.')
+    .action(async () => {
+      refuseOptions(command, 'now', onlyForSetup);
+      finish(await (await import('./commands/backup/now.js')).runBackupNow(command.opts()));
+    });
+  addStep(command, 'list')
+    .description(
+      "Show the backups, the times that you can restore, and the result of the last restore test. Run it on a node's host.",
+    )
+    .action(async () => {
+      refuseOptions(command, 'list', onlyForSetup);
+      finish(await (await import('./commands/backup/list.js')).runBackupList(command.opts()));
     });
 }
 

@@ -3,25 +3,30 @@ import { Argument, type Command, Help, type Option } from 'commander';
 import { print } from '../terminal/output.js';
 import { programVersion } from '../terminal/version.js';
 import { exampleText } from '../text/command-examples.js';
-import { givenStep } from './steps.js';
 
 const examples = `\
   pgkeeper status -h db1 -U pgkeeper -d postgres
   pgkeeper events --follow
   pgkeeper help server-frozen
-  pgkeeper switchover n2 --dry-run
-  pgkeeper clone --from "host=db1 user=pgkeeper" -D /data --name n4 --register`;
+  pgkeeper switchover n2 --dry-run`;
+
+/** What `pgkeeper --help` shows. `pgkeeper help commands` shows all. */
+const mainCommands =
+  `init join run status check explain events switchover restart maintenance set hba upgrade del-node
+  backup restore failover rebuild uri help`.split(/\s+/);
 
 const overviewFooter = `
 Examples:
 ${examples}
 
 Connect as with psql: -h, -p, -U, -d, the PG* variables and ~/.pgpass.
+These are the main commands. Run "pgkeeper help commands" to see all of them.
 Run "pgkeeper COMMAND --help" for the options of a command, with examples.
 Run "pgkeeper help NAME" to look up a code from the log, a setting or a term.`;
 
 function examplesSection(command: Command): string {
-  const text = exampleText(`${command.name()} ${givenStep(command) ?? ''}`.trim());
+  const owner = command.parent?.parent ? `${command.parent.name()} ` : '';
+  const text = exampleText(owner + command.name());
   return text === '' ? '' : `\nExamples:\n${text.replace(/^(?=.)/gm, '  ')}`;
 }
 
@@ -36,6 +41,9 @@ function ownOptionsFirst<T extends Command | Option>(
   return own === undefined ? groups : new Map([['Options:', own], ...groups]);
 }
 
+const fullHelp = (command: Command, help: Help): string =>
+  Help.prototype.formatHelp.call(help, command, help);
+
 /** Call this before adding commands: they copy these settings when they are created. */
 export function configureHelp(program: Command): void {
   program
@@ -48,6 +56,12 @@ export function configureHelp(program: Command): void {
       minWidthToWrap: 20,
       subcommandTerm: (command) => command.name(),
       groupItems: ownOptionsFirst,
+      // Not `visibleCommands` itself, which suggestions, completions and the man page use too.
+      formatHelp: (command, help) => {
+        if (command === program)
+          help.visibleCommands = () => program.commands.filter((one) => mainCommands.includes(one.name()));
+        return fullHelp(command, help);
+      },
     })
     .addHelpText('afterAll', ({ command }) =>
       command === program ? overviewFooter : examplesSection(command),
@@ -62,7 +76,7 @@ export function addHelp(program: Command): void {
     .command('help')
     .summary('Explain a command, a code, a setting or a term')
     .description(
-      'Explain a command, a setting, a term of the glossary, or a code from the log, an event or an alert. You can ' +
+      'Explain a command, a setting, a term of the glossary, or a code from the log, an event or an alert. The words "commands" and "settings" list all of them. You can ' +
         'write a setting as in postgresql.conf, as a flag or as an environment variable. For any other word, list the commands, settings and codes that mention the word. No server is needed.',
     )
     .argument('[topic...]', 'such as switchover, server-frozen, lease_ttl or commit gate')
@@ -84,13 +98,13 @@ async function loadTopics(): Promise<Topics> {
 function commandOf(program: Command, [name, ...rest]: readonly string[]): Command | undefined {
   const command = program.commands.find((one) => one.name() === name);
   if (command === undefined || rest.length === 0) return command;
-  command.args = rest;
-  return rest.length === 1 && givenStep(command) !== undefined ? command : undefined;
+  return command.commands.find((step) => step.name() === rest.join(' '));
 }
 
 async function showTopic(program: Command, words: readonly string[]): Promise<void> {
   const { mentionLines, namesakeNote, nearestNames, topicHelp } = await loadTopics();
   const word = words.join(' ');
+  if (word === 'commands') return print(fullHelp(program, program.createHelp()).trimEnd());
   const command = commandOf(program, words);
   if (command !== undefined) {
     command.outputHelp();
@@ -111,7 +125,7 @@ async function showTopic(program: Command, words: readonly string[]): Promise<vo
   const described = commands.map((one) => ({
     name: one.name(),
     meaning: one.summary() || one.description(),
-    description: one.description(),
+    description: [one, ...one.commands].map((part) => part.description()).join(' '),
   }));
   refuseCommand(program, word, [...lines, ...mentionLines(word, described)].join('\n'));
 }

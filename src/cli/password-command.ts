@@ -1,26 +1,28 @@
 /** Declares `pgkeeper password`: its arguments and options. See program.ts. */
 import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
-import { addSteps } from './steps.js';
+import { addStep } from './steps.js';
+
+const steps = [
+  ['show', 'Print the password with which the workers log in. "pgkeeper join" asks for it.'],
+  [
+    'prepare',
+    'Store a new password on this host, beside the current one. To change the password, run this on every host, and then "pgkeeper password apply" on the master. Failover keeps working throughout.',
+  ],
+  [
+    'apply',
+    "Give the workers' role the new password. Run it on the master, after " +
+      '"pgkeeper password prepare" on every host.',
+  ],
+  [
+    'restore',
+    "Set the password of the workers' role back to the one that is stored on this host. Use it on the master if the password was changed with ALTER ROLE.",
+  ],
+] as const;
 
 export function addPassword(program: Command, finish: Finish): void {
   const command = program.command('password').summary("Show, change or restore the workers' password");
-  addSteps(command, {
-    show: { description: 'Print the password with which the workers log in. "pgkeeper join" asks for it.' },
-    prepare: {
-      description:
-        'Store a new password on this host, beside the current one. To change the password, run this on every host, and then "pgkeeper password apply" on the master. Failover keeps working throughout.',
-    },
-    apply: {
-      description:
-        "Give the workers' role the new password. Run it on the master, after " +
-        '"pgkeeper password prepare" on every host.',
-    },
-    restore: {
-      description:
-        "Set the password of the workers' role back to the one that is stored on this host. Use it on the master if the password was changed with ALTER ROLE.",
-    },
-  })
+  command
     .addOption(
       new Option(
         '-D, --data-directory <dir>',
@@ -33,9 +35,12 @@ export function addPassword(program: Command, finish: Finish): void {
       'apply, restore: the superuser to connect as (default: the owner of the data)',
     )
     .option('--timeout <duration>', 'apply: how long to wait for the workers in each step', '15s')
-    .option('--json', 'print JSON')
-    .action(async (step, options) => {
-      const { runPassword } = await import('./commands/password/password.js');
-      finish(await runPassword(step, options));
-    });
+    .option('--json', 'print JSON');
+  for (const [step, description] of steps)
+    addStep(command, step)
+      .description(description)
+      .action(async () => {
+        const { runPassword } = await import('./commands/password/password.js');
+        finish(await runPassword(step, command.opts()));
+      });
 }

@@ -33,7 +33,9 @@ export function createProgram(finish: Finish): Command {
     .description('Automatic failover for PostgreSQL streaming replication')
     .version(programVersion(), '-V, --version', 'show the version')
     .exitOverride()
-    .hook('preAction', async (_, command) => {
+    .hook('preAction', async (root, action) => {
+      // The options of a step, such as `restore open`, belong to its command.
+      const command = action.parent === root ? action : (action.parent ?? action);
       if (!['worker', 'guard', 'demo'].includes(command.name())) useRightsOfUsers();
       useSecretFileOpener(withRightsForName);
       await completeOptions(command);

@@ -2,24 +2,26 @@
 import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
 import { collectOption } from './standby-commands.js';
-import { addSteps } from './steps.js';
+import { addStep } from './steps.js';
 import { addTargetOptions } from './target-flags.js';
+
+const steps = [
+  [
+    'open',
+    "Restore a backup into a separate directory, and start it as a read-only copy of your data at a past moment. The cluster keeps running. Run it on a node's host.",
+  ],
+  ['close', 'Stop and remove the copy that "pgkeeper restore open" has made on this host.'],
+  [
+    'test',
+    "Restore the newest backup into a separate directory, verify it, and remove it again. The cluster keeps running. Run it on a node's host.",
+  ],
+] as const;
 
 export function addRestore(program: Command, finish: Finish): void {
   const command = program
     .command('restore')
     .summary('Open a read-only copy of a past moment, or test a restore');
-  addSteps(command, {
-    open: {
-      description:
-        "Restore a backup into a separate directory, and start it as a read-only copy of your data at a past moment. The cluster keeps running. Run it on a node's host.",
-    },
-    close: { description: 'Stop and remove the copy that "pgkeeper restore open" has made on this host.' },
-    test: {
-      description:
-        "Restore the newest backup into a separate directory, verify it, and remove it again. The cluster keeps running. Run it on a node's host.",
-    },
-  }).addOption(
+  command.addOption(
     new Option(
       '-D, --data-directory <dir>',
       "the node's data directory, or Debian's /etc/postgresql/VERSION/NAME (default: the host's only node)",
@@ -42,9 +44,12 @@ export function addRestore(program: Command, finish: Finish): void {
     .option('-U, --username <user>', 'open, test: superuser in the backup (default: the oldest one)')
     .option('--accept-data-loss', 'open: keep the copy even if the archive is damaged and WAL is missing')
     .option('--timeout <duration>', "open, test: how long to wait for the master's WAL to be archived", '30s')
-    .option('--json', 'print JSON')
-    .action(async (step, options) => {
-      const { runRestore } = await import('../setup/restore-copy/command.js');
-      finish(await runRestore(step, options));
-    });
+    .option('--json', 'print JSON');
+  for (const [step, description] of steps)
+    addStep(command, step)
+      .description(description)
+      .action(async () => {
+        const { runRestore } = await import('../setup/restore-copy/command.js');
+        finish(await runRestore(step, command.opts()));
+      });
 }

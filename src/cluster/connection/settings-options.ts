@@ -1,5 +1,5 @@
 /** Derives a flag for each setting from the table of settings, and builds the request to load them. */
-import { type Command, Option } from 'commander';
+import { type Command, Help, Option } from 'commander';
 import type { LoadRequest } from '../../settings/load.js';
 import {
   type Definition,
@@ -32,7 +32,23 @@ export function addSettingsOptions(command: Command, used?: readonly SettingName
     for (const alias of definition.aliases ?? [])
       command.addOption(new Option(`--${flagName(alias)} <${definition.type.placeholder}>`).hideHelp());
   }
+  if (used === undefined) listOnlyFiles(command);
   return command.optionsGroup('Options:');
+}
+
+/** Shortens only the command's help. The completions and the man page keep every flag. */
+function listOnlyFiles(command: Command): void {
+  const isListed = ({ helpGroupHeading, long }: Option): boolean =>
+    helpGroupHeading !== 'Settings:' || ['--config', '--data-directory'].includes(long ?? '');
+  command
+    .configureHelp({
+      ...command.configureHelp(),
+      visibleOptions: (self) => new Help().visibleOptions(self).filter(isListed),
+    })
+    .addHelpText(
+      'after',
+      '\nEvery setting is also a flag, such as --node-name n1 for pg_keeper.node_name.\nRun "pgkeeper help settings" to see them.',
+    );
 }
 
 /** commander's name of an option: keepalive-time -> keepaliveTime. */

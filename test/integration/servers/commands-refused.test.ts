@@ -164,7 +164,7 @@ describe('commands on a server that is not part of a cluster', { concurrency: fa
     assert.match((await pgkeeper(['--version'])).out, /^\d+\.\d+\.\d+\n$/);
     const help = await pgkeeper(['worker', '--help']);
     assert.equal(help.code, 0);
-    assert.match(help.out, /--keepalive-time <duration>/);
+    assert.match(help.out, /--handover/);
     assert.equal((await pgkeeper([])).code, 2);
     const rejoin = (await pgkeeper(['rejoin', '--help'])).out;
     assert.match(rejoin, /--bin-directory/);

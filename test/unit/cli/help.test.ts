@@ -1,4 +1,5 @@
 /** The help, and the spellings that users of psql, Patroni and repmgr try first. No server is needed. */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { requestedTarget } from '../../../src/cli/commands/switchover/switchover
 import { createProgram } from '../../../src/cli/program.js';
 import { examplesOf, exampleText } from '../../../src/text/command-examples.js';
 import { pgkeeper } from '../../support/command-line.js';
+import { failed } from '../../support/outcomes.js';
 
 const newProgram = () => createProgram(() => undefined);
 
@@ -26,8 +28,24 @@ function assertFits(text: string): void {
   );
 }
 
-test('--help lists every public command in a group, one line each, and fits 80 columns in a pipe', async () => {
-  const { code, out } = await pgkeeper(['--help']);
+test('--help lists 20 commands, and says where the others are', async () => {
+  const { out } = await pgkeeper(['--help']);
+  assertFits(out);
+  assert.equal(out.match(/^ {2}[a-z-]+ {2,}[A-Z]/gm)?.length, 20);
+  assert.match(out, /"pgkeeper help commands"/);
+  assert.match((await pgkeeper(['add-witnes'])).err, /Did you mean add-witness\?/);
+});
+
+test('the help of worker and check points to the settings, whose flags still work', () => {
+  for (const name of ['worker', 'check']) {
+    assert.doesNotMatch(helpOf(name), /--keepalive-time/);
+    assert.match(helpOf(name), /--config .*--data-directory .*"pgkeeper help settings"/s);
+    assert.doesNotThrow(() => parse([name, '--keepalive-time', '1s']));
+  }
+});
+
+test('help commands lists every public command in a group, one line each, and fits 80 columns in a pipe', async () => {
+  const { code, out } = await pgkeeper(['help', 'commands']);
   assert.equal(code, 0);
   assertFits(out);
   assert.deepEqual(out.match(/^\S.*:$/gm), [
@@ -40,7 +58,6 @@ test('--help lists every public command in a group, one line each, and fits 80 c
     'Replicas:',
     'Installation and services:',
     'Other:',
-    'Examples:',
   ]);
   assert.match(out, /^Set up a node:\n {2}init .*\n {2}join .*\n {2}run .*\n {2}run-pool .*\n\n/m);
   assert.doesNotMatch(out, /^ {3}/m, 'no summary is wrapped');
@@ -83,7 +100,7 @@ function helpPages(): readonly string[] {
     .createHelp()
     .visibleCommands(program)
     .flatMap((command) => {
-      const steps = command.registeredArguments.find((one) => one.name() === 'step')?.argChoices ?? [];
+      const steps = command.commands.map((step) => step.name());
       return [command.name(), ...steps.map((step) => `${command.name()} ${step}`)];
     });
 }
@@ -92,7 +109,9 @@ function helpPages(): readonly string[] {
 function helpOf(page: string): string {
   const [name = '', ...step] = page.split(' ');
   const parts: string[] = [];
-  const command = commandNamed(name).configureOutput({ writeOut: (text) => parts.push(text) });
+  const command = commandNamed(name);
+  for (const one of [command, ...command.commands])
+    one.configureOutput({ writeOut: (text) => parts.push(text) });
   assert.throws(() => command.parse([...step, '--help'], { from: 'user' }), {
     code: 'commander.helpDisplayed',
   });
@@ -101,10 +120,11 @@ function helpOf(page: string): string {
 
 /** Parses with the command's real options and arguments, but without its hooks and its action. */
 function parse([name = '', ...rest]: readonly string[]): void {
-  const { options, registeredArguments } = commandNamed(name);
+  const { options, registeredArguments, commands } = commandNamed(name);
   const copy = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
   for (const option of options) copy.addOption(option);
   for (const argument of registeredArguments) copy.addArgument(argument);
+  for (const step of commands) copy.command(step.name());
   copy.parse(rest, { from: 'user' });
 }
 
@@ -127,7 +147,7 @@ test('every example is accepted by the options and arguments of its command', ()
     for (const words of lines.map((line) => line.split('\t'))) {
       assert.doesNotThrow(() => parse(words), words.join(' '));
       for (const flag of words.filter((word) => word.startsWith('--')))
-        assert.ok(help.includes(` ${flag} `), `${page} ${flag}`);
+        assert.ok(help.includes(` ${flag} `) || help.includes('also a flag'), `${page} ${flag}`);
     }
   }
 });
@@ -141,6 +161,16 @@ test('a step has its own help, with only its own options', async () => {
   assert.doesNotMatch(helpOf('backup setup'), /--full|--host/);
   assert.match(helpOf('backup'), /--repository <place> +setup: .*--full +now: /s);
   assert.equal((await pgkeeper(['help', 'backup', 'never'])).code, 2);
+});
+
+test("a step's options may come before the step, and a missing or unknown step is a usage error", async () => {
+  for (const words of [
+    ['backup', '--restart', 'now'],
+    ['backup', 'now', '--restart'],
+  ])
+    failed(await pgkeeper(words), 2, /backup now takes no --restart/);
+  failed(await pgkeeper(['backup']), 2, /setup.*now.*list/s);
+  failed(await pgkeeper(['restore', 'opn']), 2, /Did you mean open\?/);
 });
 
 test('init and join group their options', () => {

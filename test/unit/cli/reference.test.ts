@@ -28,6 +28,8 @@ const cases: readonly (readonly [typed: string, completed: string])[] = [
   ['role --is=st', '--is=standby'],
   ['maintenance -h db1 --port=5432 n2 of', 'off'],
   ['completion z', 'zsh'],
+  ['backup li', 'list'],
+  ['worker --keepalive-ti', '--keepalive-time'],
   ['help expl', 'explain'],
   ['help server-fro', 'server-frozen'],
   ['help worker_gr', 'worker_grace'],

@@ -40,7 +40,7 @@ export interface Outline {
 export function outlineOf(program: Command, topics: readonly string[] = []): Outline {
   const help = program.createHelp();
   const commands = help.visibleCommands(program);
-  const helpWords = [...new Set([...commands.map((command) => command.name()), ...topics])];
+  const helpWords = [...new Set([...commands.map((command) => command.name()), 'commands', ...topics])];
   const optionsOf = (command: Command): readonly OptionOutline[] =>
     help.visibleOptions(command).map((option) => ({
       flags: [option.short, option.long].filter((flag) => flag !== undefined),
@@ -53,18 +53,31 @@ export function outlineOf(program: Command, topics: readonly string[] = []): Out
     commands: commands.map((command) => ({
       name: command.name(),
       group: command.helpGroup().replace(/:$/, ''),
-      usage: command.usage(),
+      usage: command.usage().replace('[command]', '<step>'),
       summary: command.summary() || command.description(),
-      description: command.description(),
-      arguments: command.registeredArguments.map((argument) => ({
-        name: argument.name(),
-        isVariadic: argument.variadic,
-        description: help.argumentDescription(argument),
-        values: splitWords(argument, helpWords),
-      })),
+      description: [
+        command.description(),
+        ...command.commands.map((step) => `${step.name()}: ${step.description()}`),
+      ].join('\n\n'),
+      arguments: [
+        ...stepArgument(command),
+        ...command.registeredArguments.map((argument) => ({
+          name: argument.name(),
+          isVariadic: argument.variadic,
+          description: help.argumentDescription(argument),
+          values: splitWords(argument, helpWords),
+        })),
+      ],
       options: optionsOf(command),
     })),
   };
+}
+
+function stepArgument({ commands }: Command): readonly ArgumentOutline[] {
+  const values = commands.map((step) => step.name());
+  return values.length === 0
+    ? []
+    : [{ name: 'step', isVariadic: false, description: values.join(', '), values }];
 }
 
 function takenValue({ flags, optional, argChoices }: Option): OptionOutline['value'] {
