@@ -1,6 +1,6 @@
 /**
- * What each operation does with pgkeeper's files in a data directory. A new file needs a row here, and one in
- * docs/internals/commands-and-files.md. The operation that owns a file also removes it when its work is done.
+ * What each operation does with pgkeeper's files in a data directory. A new file needs a row here.
+ * The operation that owns a file also removes it when its work is done.
  */
 
 export interface FileRules {

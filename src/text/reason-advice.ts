@@ -7,7 +7,10 @@ import { type CodeText, seeCheck } from './other-codes.js';
 
 export const reasonAdvice: Readonly<Record<ReasonCode, CodeText>> = {
   'worker-started': ['The worker has started.', null],
-  'not-registered': ['This server is not registered as a node.', 'Run `pgkeeper add-node`.'],
+  'not-registered': [
+    'This server is not registered as a node.',
+    '`pgkeeper init` and `pgkeeper join` register it in a moment. After an installation by hand, run `pgkeeper add-node`.',
+  ],
   'standby-connected': ['This node is a standby of the master named in the message.', null],
   'replica-started': ['This server runs as a read replica, which does not vote.', null],
   'replica-follows': ['This read replica was told to stream from another server.', null],

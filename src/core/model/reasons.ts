@@ -4,7 +4,7 @@
  */
 export const reasons = {
   'worker-started': 'worker started beside {role}',
-  'not-registered': 'this server is not in the registry; run pgkeeper.add_node on the master',
+  'not-registered': 'this server is not in the registry yet; its worker waits until it is',
   'standby-connected': 'this node is a standby of {master} (epoch {epoch}, {voters} voters)',
   'replica-started': 'this server is a replica: it does not vote, and the master is {master}',
   'replica-follows': 're-pointed this replica to {source}',

@@ -144,6 +144,7 @@ describe('managed proxies', {
         /worker keeps the files current.*restart HAProxy and reload PgBouncer, while the pool is paused/,
       );
     });
+    assert.match(host.read('/etc/haproxy/haproxy.cfg') ?? '', /^#.*does not read this file.*\n(#.*\n)+$/);
     const pid = host.pidOf('haproxy');
     for (const one of [pid, ...childrenOf(pid)])
       assert.match(readFileSync(`/proc/${one}/status`, 'utf8'), /^Uid:(\t[1-9]\d*){4}$/m);

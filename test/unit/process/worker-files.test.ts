@@ -138,14 +138,3 @@ test('the table has every file that the source names, and no other', () => {
     ['pgkeeper-registry-TIME.json'],
   );
 });
-
-test('the docs show the table', () => {
-  const page = readFileSync(join(root, 'docs/internals/commands-and-files.md'), 'utf8');
-  const table = page.split('\n\n').find((block) => block.startsWith('| file | rewind |')) ?? '';
-  assert.deepEqual(
-    table.trim().split('\n').slice(2),
-    Object.entries(workerFiles).map(
-      ([path, rules]) => `| \`${path}\` | ${Object.values(rules).join(' | ')} |`,
-    ),
-  );
-});

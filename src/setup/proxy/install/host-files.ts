@@ -18,6 +18,7 @@ import {
   proxyDropIn,
   proxyMark,
 } from '../../../process/systemd/proxy-units.js';
+import { workerFiles } from '../../../proxy/managed.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { type FileWrite, hashOf } from '../files.js';
 import type { Saved } from '../saved-options.js';
@@ -39,6 +40,12 @@ function accessOf(path: string): Access {
   return { uid, gid, mode: mode & 0o777 };
 }
 
+/** Takes the place of the package's file while the worker keeps HAProxy's. A link would let root load a file of the server's user. */
+export const haproxyPointer = `# ${proxyMark}. HAProxy does not read this file.
+# It reads ${workerFiles.haproxy}, which the pgkeeper worker keeps current.
+# To add lines of your own, run: pgkeeper proxy-config --install --haproxy 'SECTION: LINE'
+`;
+
 /** `ownHashes` are those of the files that `proxy-config` has written. */
 export async function configWrite(
   { configFile: path, title }: ProxyService,
@@ -47,7 +54,11 @@ export async function configWrite(
 ): Promise<FileWrite> {
   const before = existsSync(path) ? readFileSync(path) : Buffer.alloc(0);
   const old = before.toString();
-  if (old === '' || old === text || ownHashes.includes(hashOf(old)) || (await isPackageDefault(path, before)))
+  if (
+    ['', text, haproxyPointer].includes(old) ||
+    ownHashes.includes(hashOf(old)) ||
+    (await isPackageDefault(path, before))
+  )
     return writeOf(path, text);
   const move = `run mv ${path} ${path}.mine, and repeat this command`;
   if (!old.includes(proxyMark))

@@ -34,7 +34,7 @@ import { consoleOf, registeredPools } from '../needs.js';
 import { folderOf, type ProxyOptions, type ProxyRequest, requestOf } from '../options.js';
 import { refuseNodesWithoutModule } from '../pool-module.js';
 import { formatSaved, readSaved, type Saved, withGiven } from '../saved-options.js';
-import { configWrite, dropInWrite, hashesIn, isInPlace } from './host-files.js';
+import { configWrite, dropInWrite, haproxyPointer, hashesIn, isInPlace } from './host-files.js';
 import { chooseBind, listenAddressOf, ownNodeAddress, ownNodeNames } from './own-address.js';
 import { findOtherPools, type OtherPools } from './registration.js';
 import { consoleLogin, inspectPool, type RunningPool, reachableHost } from './running-pool.js';
@@ -278,7 +278,8 @@ async function filesOf(
   { request, files, saved, ownHashes, manager, start }: Context,
 ): Promise<Pick<Program, 'writes' | 'hash'> & { readonly isLoaded: boolean }> {
   const texts = names.map((name) => files.contents.get(name) ?? '');
-  const config = await configWrite(service, texts[0] ?? '', ownHashes);
+  const isPointer = manager !== null && service !== poolService;
+  const config = await configWrite(service, isPointer ? haproxyPointer : (texts[0] ?? ''), ownHashes);
   const hash = hashOf(JSON.stringify(texts));
   const isOfPool = (path: string): boolean =>
     [workerFiles.poolSettings, workerFiles.poolRules, workerFiles.serverCa].includes(path);
