@@ -8,7 +8,6 @@ import type { NodeAddress } from './any-node.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { ClusterSnapshot } from './cluster-snapshot.js';
 import { dashboardRoutes } from './dashboard/routes.js';
-import { findingMetricsRoute } from './finding-metrics.js';
 import { inServiceRoute } from './in-service.js';
 import type { RouteSources } from './route-sources.js';
 
@@ -34,7 +33,6 @@ export function createRoutes(sources: RouteSources): Routes {
         sources.findings,
       ),
     ],
-    ['/metrics/cluster', findingMetricsRoute(sources, snapshot)],
   ]);
 }
 

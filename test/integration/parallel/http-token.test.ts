@@ -13,7 +13,7 @@ import { LoopbackCluster, succeeds } from '../../support/loopback-cluster.js';
 import { ReleasedProgram, whyNoNodesOf } from '../../support/released-program.js';
 import type { SetupHost } from '../../support/setup-host.js';
 
-const closedPaths = `/metrics /metrics?format=patroni /metrics/cluster /metrics/x /status /cluster /patroni
+const closedPaths = `/metrics /metrics?format=patroni /metrics/x /status /cluster /patroni
   /config /history /ui/data /ui/history /ui/lag?range=5+min`.split(/\s+/);
 const checks = `/ /primary /replica /read-only /sync /quorum /async /health /healthz /readiness /liveness
   /in-service /stepped-down /cut-off`.split(/\s+/);

@@ -123,7 +123,7 @@ describe('scheduled backups', { concurrency: false, skip: whyNoPgBackRest() }, (
     await soon('the finding', async () => /backup overdue/.test(await findings()));
     assert.match(await output('status'), /backup overdue.*running since/);
     assert.match((await succeeds(cluster.run(n1, 'check'))).out, /backup overdue/);
-    assert.match(await get('/metrics/cluster'), /topic="backup"/);
+    await soon('the metric', async () => /code="backup-overdue",topic="backup"/.test(await get('/metrics')));
     await soon('the event', () => readFileOrEmpty(events).includes('backup-overdue'));
     assert.deepEqual(readFileOrEmpty(events).match(/.*backup-overdue/g), ['n1 backup-overdue']);
     assert.match(await get('/ui/data'), /backup overdue/);

@@ -26,7 +26,7 @@ import { whyMissing } from '../../support/shipped-config.js';
 
 const skip = whyNoPgBackRest() || whyNoS3Server() || (whyMissing('haproxy', 'pgbouncer-13') ?? false);
 const settings = definitions.map(({ name }) => `pg_keeper.${name}`);
-const paths = `/ /status /cluster /patroni /history /config /metrics /metrics/cluster /health /liveness
+const paths = `/ /status /cluster /patroni /history /config /metrics /health /liveness
   /ui /ui/data /ui/history /ui/lag /no-such-path`.split(/\s+/);
 
 describe('secrets', { concurrency: false, skip }, () => {

@@ -8,12 +8,11 @@ import { warningText } from '../../../src/cluster/diagnosis/finding.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
 import { predictSwitchover, switchoverLosses } from '../../../src/cluster/diagnosis/moves/switchover.js';
+import { publishedDiagnosis } from '../../../src/cluster/diagnosis/published.js';
 import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
-import { addFindingMetrics, measuredFindings } from '../../../src/daemon/http/finding-metrics.js';
-import { Scrape } from '../../../src/http/metrics/scrape.js';
 import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
 
 const lost = { failure: gone };
@@ -99,24 +98,16 @@ test("status, check, the dashboard and a dry run of switchover show PostgreSQL's
   assert.ok(predictSwitchover(cluster, 'n2').checks.some(({ ok, text }) => !ok && text.includes(error)));
 });
 
-test('the metrics have one sample for each node and topic in trouble, and none for a healthy cluster', async () => {
-  const samples = async (cluster: ClusterPoll | null) => {
-    const scrape = new Scrape('pgkeeper', {});
-    addFindingMetrics(scrape, cluster && measuredFindings(cluster));
-    return String((await scrape.answer()).body)
-      .split('\n')
-      .filter((line) => line.startsWith('pgkeeper'));
-  };
-  assert.deepEqual(await samples(null), ['pgkeeper_cluster_poll_ok 0']);
-  assert.deepEqual(await samples(clusterOf()), ['pgkeeper_cluster_poll_ok 1']);
-  assert.deepEqual(await samples(clusterOf({ n3: { state: null } })), [
-    'pgkeeper_cluster_poll_ok 1',
-    'pgkeeper_cluster_finding{level="problem",topic="worker",subject="n3"} 1',
-  ]);
-  const blocked = 'pgkeeper_cluster_finding{level="problem",topic="failover",subject=""} 1';
+test('the workers publish one finding for each node and topic in trouble, and none for a healthy cluster', () => {
+  const published = (cluster: ClusterPoll) =>
+    publishedDiagnosis(diagnose({ cluster })).findings.map(
+      (one) => `${one.severity} ${one.topic} ${one.node}`,
+    );
+  assert.deepEqual(published(clusterOf()), []);
+  assert.deepEqual(published(clusterOf({ n3: { state: null } })), ['problem worker n3']);
   const noCandidate = { observation: { priority: 0 } };
   for (const cluster of [clusterOf({ n3: lost }), clusterOf({ n2: noCandidate, n3: noCandidate })])
-    assert.equal((await samples(cluster)).filter((line) => line === blocked).length, 1);
+    assert.equal(published(cluster).filter((line) => line === 'problem failover null').length, 1);
 });
 
 /** n1 has a failover slot, and `copiedTo` have a copy of it that is ready. */

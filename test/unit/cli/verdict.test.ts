@@ -5,11 +5,10 @@ import { explanationOf, formatLines } from '../../../src/cli/commands/explain.js
 import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { missingRightFindings } from '../../../src/cluster/diagnosis/prerequisites/role.js';
-import { publishedDiagnosis } from '../../../src/cluster/diagnosis/published.js';
+import { publishedDiagnosis, troublesWithVerdict } from '../../../src/cluster/diagnosis/published.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { recordIn, type UnreadFact } from '../../../src/cluster/polls/read-failure.js';
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
-import { measuredFindings } from '../../../src/daemon/http/finding-metrics.js';
 import {
   parseWorkerReport,
   reportComment,
@@ -43,7 +42,7 @@ function answerFor(cluster: ClusterPoll) {
   );
   const { blockedBy, doubt } = overviewOf(cluster).cluster.takeover;
   assert.equal(doubt === null ? blockedBy.length === 0 : null, canFailOver);
-  const level = measuredFindings(cluster).find(({ code }) => code === 'failover')?.level;
+  const level = troublesWithVerdict(diagnose({ cluster })).find(({ code }) => code === 'failover')?.level;
   assert.equal(level, canFailOver === null ? 'warning' : canFailOver ? undefined : 'problem');
   return health;
 }
