@@ -52,7 +52,10 @@ export const findingCodes: CodeTable = {
     "A node's WAL has diverged from the master's, and the node's worker is not running.",
     'Start that worker, which rewinds the server.',
   ],
-  unreachable: ['A PostgreSQL server does not answer.', seeStatus],
+  unreachable: [
+    'A PostgreSQL server does not answer, or its own pgkeeper worker cannot connect to it.',
+    seeStatus,
+  ],
   'unreachable-from-here': [
     'This host cannot reach a server that the other nodes can reach.',
     "Run `pgkeeper check` on that server's host.",
@@ -83,8 +86,8 @@ export const findingCodes: CodeTable = {
     'Start the worker on that host, and read its log.',
   ],
   'no-vote': [
-    'A newly added server does not vote in elections yet.',
-    'Wait until the server streams from the master. A [witness](witness.md) only has to answer.',
+    'A server does not vote for the master. Either the server is new, or the master cannot get its vote.',
+    "A new node votes once it streams from the master, and a new [witness](witness.md) once it answers. Otherwise read the log of the master's worker.",
   ],
   'without-lease': [
     "The master's worker is down or cannot reach a majority of the servers, but the master [still runs](losing-a-worker.md).",
@@ -243,6 +246,10 @@ export const findingCodes: CodeTable = {
     'Stop that server, and [move its files out of the archive](wal-archive.md#another-servers-timeline-in-the-archive).',
   ],
   'archive-stalled': ['`archive_command` hangs, or its program is missing.', 'Read the PostgreSQL log.'],
+  'archive-behind': [
+    'Archiving is slower than the writes, so WAL waits more than 4 minutes to be archived.',
+    'Check the backup repository and the network, or archive in parallel.',
+  ],
   'archive-suspended': [
     '`archive_mode` is on but `archive_command` is empty, so WAL piles up.',
     'After a major upgrade, run `pgkeeper upgrade` again. Otherwise set `archive_command`.',
@@ -250,6 +257,10 @@ export const findingCodes: CodeTable = {
   'old-transaction-ids': [
     'Transaction ID wraparound is approaching, at which point PostgreSQL stops accepting writes.',
     'End whatever blocks vacuum, and run `VACUUM` in the database shown in the message.',
+  ],
+  'slot-keeps-wal': [
+    'One of your own replication slots keeps more than 5 GB of WAL on the master.',
+    'Let the client that uses the slot catch up, or drop the slot. Set `max_slot_wal_keep_size` to protect the disk.',
   ],
   'vacuum-blocked': [
     'A replication slot or an old transaction prevents vacuum from removing dead rows on the master.',

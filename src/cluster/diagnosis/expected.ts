@@ -22,7 +22,7 @@ export const reserveCodes = [
 const restartCodes = [
   ...reserveCodes,
   ...['unreachable', 'no-worker', 'no-master', 'not-streaming', 'last-contact', 'commits-wait', 'replica'],
-  ...['replaced', 'archive-suspended'],
+  ...['no-vote', 'replaced', 'archive-suspended'],
 ];
 
 export function isExpected({ code, node, subject }: Finding, registry: Registry, work: RunningWork): boolean {

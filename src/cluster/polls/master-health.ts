@@ -2,6 +2,7 @@
 
 import type pg from 'pg';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
+import type { ArchiveFigures } from '../../core/model/server-figures.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { archiveFiguresSql } from '../../postgres/upkeep/archiver.js';
 import { visibleSettingSql } from '../../settings/server-source.js';
@@ -28,7 +29,10 @@ export interface MasterHealth {
   readonly readOnlyDatabases?: readonly string[] | null;
   /** Backups are scheduled, and archive_command does nothing. */
   readonly discardsWal?: boolean;
-  readonly isArchiveStalled: boolean;
+  /** Null unless the master archives. */
+  readonly archive: ArchiveFigures | null;
+  /** The slots that keep much WAL, the largest first. */
+  readonly largeSlots: readonly { readonly name: string; readonly bytes: number }[];
   readonly overflow: Overflow | null;
 }
 
@@ -56,6 +60,7 @@ const maxActiveAge = 50_000_000;
 /** A standby that meets a shorter transaction opens soon enough. A prepared one counts at once: it may never end. */
 const minOverflowMs = 5000;
 const maxSuspects = 5;
+const largeSlotBytes = 5 * 1024 ** 3;
 
 /** An archive_command that archives nothing. It has no backslash, because SQL uses it too. */
 export const noOpCommand = /^ *(([/]usr)?([/]bin[/])?true|:|exit 0|cd [.]) *(#.*)?$/;
@@ -84,7 +89,10 @@ const healthSql = `select
       and c collate "C" ~* '^default_transaction_read_only=(on|true|yes|1)$'))) as "readOnlyDatabases",
   current_setting('archive_command') collate "C" ~ '${noOpCommand.source}'
     and coalesce(${visibleSettingSql("'backup_command'")}, '') collate "C" ~ '[a-z]' as "discardsWal",
-  coalesce(((${archiveFiguresSql}) ->> 'isStalled')::boolean, false) as "isArchiveStalled"`;
+  (select coalesce(json_agg(s order by s.bytes desc), '[]') from (
+      select slot_name as name, pg_current_wal_lsn() - restart_lsn as bytes from pg_replication_slots) s
+    where s.bytes > ${largeSlotBytes}) as "largeSlots",
+  ${archiveFiguresSql} as archive`;
 
 /** The role needs pg_monitor. */
 export async function readMasterHealth(client: pg.Client, serverVersion: number): Promise<MasterHealth> {

@@ -98,13 +98,13 @@ test("status, check, the dashboard and a dry run of switchover show PostgreSQL's
   assert.ok(predictSwitchover(cluster, 'n2').checks.some(({ ok, text }) => !ok && text.includes(error)));
 });
 
-test('the workers publish one finding for each node and topic in trouble, and none for a healthy cluster', () => {
+test('the workers publish one finding for each fault, and none for a healthy cluster', () => {
   const published = (cluster: ClusterPoll) =>
     publishedDiagnosis(diagnose({ cluster })).findings.map(
-      (one) => `${one.severity} ${one.topic} ${one.node}`,
+      (one) => `${one.severity} ${one.code} ${one.node}`,
     );
   assert.deepEqual(published(clusterOf()), []);
-  assert.deepEqual(published(clusterOf({ n3: { state: null } })), ['problem worker n3']);
+  assert.deepEqual(published(clusterOf({ n3: { state: null } })), ['problem no-worker n3']);
   const noCandidate = { observation: { priority: 0 } };
   for (const cluster of [clusterOf({ n3: lost }), clusterOf({ n2: noCandidate, n3: noCandidate })])
     assert.equal(published(cluster).filter((line) => line === 'problem failover null').length, 1);

@@ -38,6 +38,15 @@ test('a finding is announced once after a minute, and its end after half a minut
   assert.deepEqual([ledger.findings, ledger.isUndecided], [[], false]);
 });
 
+test('an archive that keeps failing is announced as a warning, and after three minutes as a problem', () => {
+  const { at, ledger } = fixture();
+  const seen = [0, 60, 179, 180, 240].map(
+    (seconds) => `${at(seconds, [found('archive-failing')])}:${ledger.findings[0]?.severity}`,
+  );
+  const lasts = 'archive-failing lasts';
+  assert.deepEqual(seen, [':warning', `${lasts}:warning`, ':warning', `${lasts}:problem`, ':problem']);
+});
+
 test('a short fault is not announced, and one that comes and goes is announced once', () => {
   const { at } = fixture();
   assert.deepEqual([at(0, [found('a')]), at(15, []), at(45, []), at(70, [found('a')])], ['', '', '', '']);

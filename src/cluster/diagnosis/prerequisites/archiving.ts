@@ -1,7 +1,7 @@
 /** WAL that reaches the archive late or never, although PostgreSQL counts no failure. Pure. */
 
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, finding } from '../finding.js';
+import { type Finding, faultAbout, finding } from '../finding.js';
 import { stallAdvice } from '../subjects/archive.js';
 
 const longestLossSeconds = 300;
@@ -29,5 +29,11 @@ function timeoutFindings(facts: ServerFacts): readonly Finding[] {
 function stallFindings(facts: ServerFacts): readonly Finding[] {
   const { archive } = facts;
   if (!archive?.isStalled || archive.failsOn !== null || archive.isSuspended) return [];
-  return [finding('warning', facts, 'archive', stallAdvice.text, stallAdvice.fix)];
+  // A poll sees only the master's stall. With archive_mode = always, the workers report a standby's from here.
+  const { text, fix } = stallAdvice;
+  return [
+    facts.inRecovery
+      ? faultAbout(facts.name, 'archive', text, fix)
+      : finding('warning', facts, 'archive', text, fix),
+  ];
 }

@@ -1,6 +1,8 @@
 /** A WAL archive that does not work. Pure. */
 import { hex8 } from '../../../core/formats/timeline-history.js';
+import type { ArchiveFigures } from '../../../core/model/server-figures.js';
 import type { ArchiveCause, ForeignTimeline } from '../../../postgres/reports/archive-report.js';
+import { ageText } from '../../../text/duration.js';
 import { oneLine } from '../../../text/one-line.js';
 import { answeringNodes, type ClusterPoll, masterHealthOf } from '../../polls/cluster-poll.js';
 import type { Answered } from '../../polls/server-poll.js';
@@ -10,8 +12,11 @@ const failing = condition('archive-failing', 'warning', 'archive', 'none');
 /** PostgreSQL counts no failure for a command that hangs or is not found. `check` has its own finding. */
 const stalled = condition('archive-stalled', 'warning', 'archive', 'none', ['status']);
 const suspended = condition('archive-suspended', 'warning', 'archive', 'none');
+const behind = condition('archive-behind', 'warning', 'archive', 'none');
 const discarded = condition('archive-discarded', 'warning', 'archive', 'none');
 const foreignTimeline = condition('archive-foreign-timeline', 'warning', 'archive', 'none');
+
+const maxDelaySeconds = 240;
 
 export const stallAdvice: Advice = {
   text: 'has archived nothing for over a minute, so its WAL piles up',
@@ -73,10 +78,11 @@ export function archiveFindings(cluster: ClusterPoll): readonly Finding[] {
   return answeringNodes(cluster).flatMap(({ voter: { name }, poll }) => {
     const isMaster = name === cluster.registry.master;
     const foreign = isMaster ? poll.logins?.archive?.foreign : null;
-    const isStalled = isMaster && masterHealthOf(cluster)?.isArchiveStalled === true;
-    const discards = isMaster && masterHealthOf(cluster)?.discardsWal === true;
+    const health = isMaster ? masterHealthOf(cluster) : null;
     return [
-      ...(discards ? [discardFinding(name)] : archiverFindings(name, poll, isStalled)),
+      ...(health?.discardsWal
+        ? [discardFinding(name)]
+        : archiverFindings(name, poll, health?.archive ?? null)),
       ...(foreign ? [foreignFinding(foreign)] : []),
     ];
   });
@@ -85,14 +91,20 @@ export function archiveFindings(cluster: ClusterPoll): readonly Finding[] {
 function archiverFindings(
   name: string,
   { archiver, logins }: Answered,
-  isStalled: boolean,
+  figures: ArchiveFigures | null,
 ): readonly Finding[] {
   const found = (kind: Condition, { text, fix }: Advice) => [nodeFinding(kind, name, text, fix)];
   const cause = logins?.archive?.cause;
   if (archiver?.failsOn) return found(failing, failureAdvice(archiver.failsOn, cause));
-  if (archiver?.isSuspended !== true) return isStalled ? found(stalled, withCause(stallAdvice, cause)) : [];
-  return found(suspended, {
-    text: 'has archive_mode on and no archive_command, so its WAL piles up',
-    fix: 'after a major upgrade, run pgkeeper upgrade again; otherwise: pgkeeper set archive_command=COMMAND',
+  if (archiver?.isSuspended)
+    return found(suspended, {
+      text: 'has archive_mode on and no archive_command, so its WAL piles up',
+      fix: 'after a major upgrade, run pgkeeper upgrade again; otherwise: pgkeeper set archive_command=COMMAND',
+    });
+  if (figures?.isStalled) return found(stalled, withCause(stallAdvice, cause));
+  if (figures === null || figures.delaySeconds <= maxDelaySeconds) return [];
+  return found(behind, {
+    text: `archives more slowly than it writes, so a restore would lack at least the last ${ageText(figures.delaySeconds * 1000)}`,
+    fix: 'check the repository and the network, or archive in parallel',
   });
 }

@@ -1,6 +1,7 @@
-/** Troubles that build up on the master: old transaction ids, blocked vacuum, and a transaction that closes standbys. Pure. */
+/** Troubles that build up on the master: old transaction ids, blocked vacuum, slots that keep much WAL, and a transaction that closes standbys. Pure. */
 
-import { slotNameOf } from '../../../core/formats/slot-names.js';
+import { isManagedSlot, slotNameOf } from '../../../core/formats/slot-names.js';
+import { formatBytes } from '../../../text/bytes.js';
 import { oneLine } from '../../../text/one-line.js';
 import { type ClusterPoll, masterOf } from '../../polls/cluster-poll.js';
 import type { MasterHealth, Overflow, VacuumBlocker } from '../../polls/master-health.js';
@@ -11,6 +12,7 @@ import { unreadAdvice } from '../unread.js';
 
 const oldIds = condition('old-transaction-ids', 'warning', 'transaction-ids', 'none');
 const vacuumBlocked = condition('vacuum-blocked', 'warning', 'vacuum', 'none');
+const largeSlot = condition('slot-keeps-wal', 'warning', 'slots', 'none');
 const readOnly = condition('read-only-master', 'warning', 'default_transaction_read_only', 'none');
 const unread = condition('unverified', 'warning', 'unverified', 'none');
 const longOverflow = condition('many-subtransactions', 'warning', 'subtransactions', 'none');
@@ -32,7 +34,19 @@ export function masterHealthFindings(cluster: ClusterPoll): readonly Finding[] {
     ...blockerFindings(cluster, health.blockers),
     ...(health.overflow === null || registry.voters.length < 2 ? [] : [overflowFinding(health.overflow)]),
     ...readOnlyFindings(master, health),
+    ...slotFindings(master, health),
   ];
+}
+
+/** A managed slot grows only while its node is down or far behind, and that has a finding. */
+function slotFindings(master: string, { largeSlots }: MasterHealth): readonly Finding[] {
+  return largeSlots
+    .filter(({ name }) => !isManagedSlot(name))
+    .map(({ name, bytes }) => {
+      const text = `keeps ${formatBytes(bytes)} of WAL for the slot "${name}"`;
+      const fix = `let its consumer catch up; or, if nobody needs the slot, on the master: SELECT pg_drop_replication_slot('${name}')`;
+      return { ...nodeFinding(largeSlot, master, text, fix), subject: name };
+    });
 }
 
 function readOnlyFindings(

@@ -7,9 +7,18 @@ import { failedCheckCode } from '../../../cluster/diagnosis/subjects/failed-chec
 import type { PublishedDiagnosis, PublishedFinding } from '../../../postgres/reports/diagnosis-file.js';
 
 /** In multiples of the usual delay, which is a minute. */
-const delays = { usual: 1, ofLoad: 15, ofPlannedWork: 60, ofEnd: 0.5 };
+const delays = { usual: 1, ofWorsening: 3, ofLoad: 15, ofPlannedWork: 60, ofEnd: 0.5 };
 /** A healthy cluster has these during a bulk load. */
-const loadCodes = ['overloaded', 'far-behind', 'slow-commits', 'slow-election'];
+const loadCodes = [
+  'overloaded',
+  'far-behind',
+  'slow-commits',
+  'slow-election',
+  'archive-behind',
+  'slot-keeps-wal',
+];
+/** One poll cannot tell these from a hiccup, so they begin as warnings. If they go on, they are problems. */
+const worseningCodes = ['archive-failing', 'archive-stalled', 'archive-suspended', 'login-in-doubt'];
 
 const outageCodes = ['unreachable', 'no-worker'];
 
@@ -116,9 +125,11 @@ export class FindingLedger {
     entry.hasEnded = false;
     entry.isPlanned = isPlanned === true;
     if (entry.isPlanned) entry.presentMs = 0;
-    const delayMs = (loadCodes.includes(code) ? delays.ofLoad : delays.usual) * this.#delayMs;
-    entry.isLasting ||=
-      entry.presentMs >= delayMs || now - entry.since >= delays.ofPlannedWork * this.#delayMs;
+    const hasLasted = (delay: number): boolean =>
+      entry.presentMs >= delay * this.#delayMs || now - entry.since >= delays.ofPlannedWork * this.#delayMs;
+    entry.isLasting ||= hasLasted(loadCodes.includes(code) ? delays.ofLoad : delays.usual);
+    if (worseningCodes.includes(code) && hasLasted(delays.ofWorsening))
+      entry.finding = { ...finding, severity: 'problem' };
     return key;
   }
 
