@@ -1,12 +1,25 @@
-/** One fault raises one Prometheus alert, and planned work raises none. Each case changes a real scrape of a healthy cluster. */
+/**
+ * Each fault raises a Prometheus alert of its severity, and planned work raises none. Each case changes a real scrape of a
+ * healthy cluster. The findings of `faults` come from a poll, through the workers' own code.
+ */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
+import { publishedDiagnosis } from '../../../src/cluster/diagnosis/published.js';
+import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
+import type { MasterHealth } from '../../../src/cluster/polls/master-health.js';
+import { parseLsn } from '../../../src/core/formats/lsn.js';
 import { reasons } from '../../../src/core/model/reasons.js';
+import { holdNames } from '../../../src/core/model/types.js';
+import { FindingLedger } from '../../../src/daemon/jobs/findings/finding-ledger.js';
+import type { WorkerReport } from '../../../src/postgres/reports/worker-report.js';
 import { findingCodes } from '../../../src/text/finding-codes.js';
 import { registryCodes } from '../../../src/text/other-codes.js';
+import { parseState } from '../../../src/text/worker-state.js';
+import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
 import { assertPromtoolAccepts, deployFolder, isInstalled } from '../../support/prometheus.js';
 import { skipLoudly } from '../../support/skip.js';
 
@@ -47,7 +60,8 @@ const serverDown = [
   ...withoutN3,
   [/(server_up|streaming|is_standby|diagnosis_ok).*node_name="n3"/, 0],
 ] as const;
-const ofN3 = [lasts('unreachable', 'n3'), lasts('failover')];
+const noLease = [/is_master/, 0] as const;
+const noDiagnosis = [/diagnosis_ok/, 0] as const;
 
 const cases: readonly Case[] = [
   { name: 'a healthy cluster', alerts: [] },
@@ -55,73 +69,41 @@ const cases: readonly Case[] = [
     name: 'a lost host',
     down: 'n3',
     changes: withoutN3,
-    added: [...ofN3, lasts('pool-fails', 'n3', 'warning')],
-    alerts: ['WorkerDown'],
+    added: [lasts('unreachable', 'n3'), lasts('failover')],
+    alerts: ['WorkerDown', 'Problem', 'CannotFailOver'],
   },
-  { name: 'a stopped server', changes: serverDown, added: ofN3, alerts: ['ServerDown'] },
-  { name: 'a stopped worker', down: 'n3', added: [lasts('no-worker', 'n3')], alerts: ['WorkerDown'] },
   {
     name: "a stopped worker, with its target's labels,",
     down: 'n3',
     alerts: ['WorkerDown'],
     labels: 'team="db"',
   },
+  { name: 'a doubtful failover', added: [lasts('failover', '', 'warning')], alerts: ['Warning'] },
+  { name: 'a cluster of two nodes', added: [lasts('two-nodes', '', 'warning')], alerts: [] },
   {
-    name: 'a stopped node, as critical,',
-    changes: serverDown,
-    added: ofN3,
-    alerts: ['ServerDown'],
-    labels: 'severity="critical"',
-  },
-  { name: 'a peer that no finding names', changes: withoutN3, alerts: ['PeerUnreachable'] },
-  {
-    name: 'a standby without WAL',
-    changes: [
-      [/streaming.*"n3"/, 0],
-      [/replay_lag_bytes.*"n3"/, 1e9],
-    ],
-    added: [lasts('not-streaming', 'n3'), lasts('far-behind', 'n3', 'warning')],
-    alerts: ['StandbyNotStreaming'],
-  },
-  {
-    name: 'a replica without WAL',
-    changes: [[/streaming.*"n3"/, 0]],
-    added: [lasts('replica', 'n3', 'warning')],
-    alerts: ['StandbyNotStreaming'],
-    labels: 'severity="warning"',
-  },
-  {
-    name: 'an overdue backup',
-    added: [['last_backup_time_seconds', 'job="pgkeeper"', 0], lasts('backup-overdue', '', 'warning')],
-    alerts: ['BackupOverdue'],
-  },
-  {
-    name: 'a failing archive',
-    changes: [[/archive_failing.*"n1"/, 1]],
-    added: [lasts('archive-failing', 'n1', 'warning'), lasts('standby-cannot-archive', '', 'warning')],
-    alerts: ['ArchiveFailing'],
-  },
-  {
-    name: 'a wrong password',
-    changes: [
-      [/login_failing/, 1],
-      [/can_fail_over/, 0],
-    ],
-    added: [lasts('failover'), ...nodes.map((node) => lasts('login-fails', node))],
-    alerts: ['LoginFails'],
-  },
-  { name: "a slot's copies", added: [['slot_retained_wal_bytes', 'slot="s"', 9e9]], alerts: ['RetainedWal'] },
-  {
-    name: 'a CA that all nodes use',
-    added: [['expiry_time_seconds', 'kind="ca-certificate",subject="ca"', 86_400]],
-    alerts: ['ExpiresSoon'],
-  },
-  {
-    name: 'a second fault beside a lost host',
-    down: 'n3',
-    changes: withoutN3,
-    added: [...ofN3, lasts('no-worker', 'n2')],
+    name: "a master without its lease, which only the standbys' workers report,",
+    down: 'n1',
+    changes: [[/master_without_lease/, 1]],
+    added: [lasts('without-lease', 'n1')],
     alerts: ['WorkerDown', 'Problem'],
+  },
+  {
+    name: 'a master that has gone down without its lease',
+    changes: [noLease],
+    added: [lasts('without-lease', 'n1')],
+    alerts: ['NoMaster', 'Problem'],
+  },
+  {
+    name: 'a master without its lease, which no worker has diagnosed,',
+    changes: [noLease, [/master_without_lease/, 1], noDiagnosis],
+    alerts: ['NoMaster'],
+  },
+  { name: 'a cluster whose servers are all down', changes: [noLease, noDiagnosis], alerts: ['NoMaster'] },
+  {
+    name: 'a cluster that no worker diagnoses, as critical,',
+    changes: [noDiagnosis],
+    alerts: ['NoDiagnosis'],
+    labels: 'severity="critical"',
   },
   {
     name: 'a host in maintenance',
@@ -196,23 +178,202 @@ for (const one of cases)
   test(`${one.name} raises ${one.alerts.join(' and ') || 'no alert'}`, (context) =>
     assertAlerts(context, [one], 40));
 
-test('every lasting finding raises an alert by itself', (context) => {
-  const rules = readFileSync(rulesFile, 'utf8');
-  // The rules treat all codes that they do not name alike.
-  const named = [...rules.matchAll(/finding\{code=~?"([^"]+)"/g)].flatMap(([, list = '']) => list.split('|'));
-  const list = [...new Set([...named, 'full'])].map(
-    (code): Case => ({
-      name: code,
-      changes: [[/can_fail_over/, 0]],
-      added: [lasts(code, 'n3')],
-      alerts: [code === 'failover' ? 'CannotFailOver' : 'Problem'],
+const withReport = (name: string, report: Partial<WorkerReport>) =>
+  clusterOf({ [name]: { poll: { logins: { failures: [], endDates: [], ...report } } } });
+const withHealth = (health: Partial<MasterHealth>): ClusterPoll => ({
+  ...clusterOf(),
+  masterHealth: {
+    oldestIds: null,
+    blockers: [],
+    isReadOnly: false,
+    archive: null,
+    largeSlots: [],
+    overflow: null,
+    ...health,
+  },
+});
+const archiving = { failsOn: null, isSuspended: false, isStalled: false, delaySeconds: 300 };
+const failingLogin = (isRejected: boolean) =>
+  withReport('n2', { failures: [{ server: 'n3', login: 'replication', error: 'no', isRejected }] });
+const workersOf = (...names: readonly string[]) =>
+  names.map((node) => ({ node, state: parseState('standby:connected'), silentMs: 100, ageMs: 60_000 }));
+const lapse = {
+  state: 'in-use',
+  withoutLeaseMs: 5000,
+  graceLeftMs: null,
+  watcher: 7,
+  graceMs: 60_000,
+} as const;
+const inZones = registry.nodes.map((node) => ({ ...node, zone: node.name === 'n3' ? 'b' : 'a' }));
+const pause = registry.nodes.map((node) => (node.name === 'n1' ? { ...node, pause: 'on' as const } : node));
+const overdue = {
+  endedAt: 1,
+  intervalMs: 1,
+  isScheduled: true,
+  isOverdue: true,
+  runningSince: null,
+  failure: null,
+};
+
+/** The faults for which release 0.9.0 had a rule, by that rule's name: the finding, the rule's severity, and the minutes until the alert. */
+const faults: readonly (readonly [
+  rule: string,
+  code: string,
+  'critical' | 'warning',
+  minutes: number,
+  ClusterPoll,
+])[] = [
+  [
+    'MasterWithoutLease',
+    'without-lease',
+    'critical',
+    1,
+    clusterOf({ n1: { state: null, observation: { gate: { state: 'open', run: '1', permit: lapse } } } }),
+  ],
+  ['CommitsHeld', 'commits-wait', 'critical', 1, clusterOf({ n1: { observation: { names: holdNames } } })],
+  [
+    'GateClosed',
+    'gate-closed',
+    'critical',
+    1,
+    clusterOf({ n1: { observation: { gate: { state: 'closed', run: '1' } } } }),
+  ],
+  ['ServerDown', 'unreachable', 'critical', 1, clusterOf({ n3: { failure: gone } })],
+  [
+    'ServerDown',
+    'unreachable',
+    'critical',
+    1,
+    clusterOf({ n3: { state: 'standby:ready', poll: { workers: workersOf('n1', 'n2') } } }),
+  ],
+  [
+    'ServerDown',
+    'unreachable',
+    'critical',
+    1,
+    clusterOf({ n3: { state: 'standby:ready', failure: { kind: 'too-many-connections', message: '' } } }),
+  ],
+  ['SyncDegraded', 'degraded', 'critical', 1, clusterOf({}, { syncNeeded: 0, syncMembers: [] })],
+  [
+    'SyncDegraded',
+    'too-few-standbys',
+    'warning',
+    1,
+    clusterOf({}, { syncWished: 2, syncWish: 'FIRST 2 (n2, n3)' }),
+  ],
+  ['OneZone', 'one-zone', 'warning', 1, clusterOf({}, { nodes: inZones })],
+  [
+    'PeerUnreachable',
+    'no-session',
+    'warning',
+    1,
+    clusterOf({
+      n2: { poll: { workers: workersOf('n1', 'n2', 'n3') } },
+      n3: { poll: { workers: workersOf('n1', 'n3') } },
     }),
+  ],
+  ['VotesLost', 'no-vote', 'warning', 1, clusterOf({ n3: { poll: { voteHolder: null } } })],
+  [
+    'StandbyNotStreaming',
+    'not-streaming',
+    'critical',
+    1,
+    clusterOf({ n1: { observation: { replication: [] } }, n3: { observation: { walReceiver: null } } }),
+  ],
+  [
+    'ReplicationLag',
+    'far-behind',
+    'warning',
+    15,
+    clusterOf({ n1: { observation: { received: parseLsn('1/0') } } }),
+  ],
+  ['RetainedWal', 'slot-keeps-wal', 'warning', 15, withHealth({ largeSlots: [{ name: 's', bytes: 6e9 }] })],
+  ['PausedForLong', 'paused', 'critical', 60, clusterOf({}, { nodes: pause })],
+  [
+    'ArchiveFailing',
+    'archive-failing',
+    'critical',
+    3,
+    clusterOf({ n1: { poll: { archiver: { failsOn: '1', isSuspended: false } } } }),
+  ],
+  [
+    'ArchiveFailing',
+    'archive-suspended',
+    'critical',
+    3,
+    clusterOf({ n1: { poll: { archiver: { failsOn: null, isSuspended: true } } } }),
+  ],
+  [
+    'ArchiveFailing',
+    'archive-stalled',
+    'critical',
+    3,
+    withHealth({ archive: { ...archiving, isStalled: true } }),
+  ],
+  ['ArchiveBehind', 'archive-behind', 'warning', 15, withHealth({ archive: archiving })],
+  ['BackupOverdue', 'backup-overdue', 'warning', 1, withReport('n1', { backup: overdue })],
+  [
+    'ProgramReplaced',
+    'replaced',
+    'warning',
+    1,
+    clusterOf({ n3: { poll: { hostNotices: ['pgkeeper host replaced n3'] } } }),
+  ],
+  ['LoginFails', 'login-fails', 'critical', 1, failingLogin(true)],
+  ['LoginFails', 'login-in-doubt', 'critical', 3, failingLogin(false)],
+  [
+    'ExpiresSoon',
+    'expires-soon',
+    'warning',
+    1,
+    withReport('n1', {
+      endDates: [{ kind: 'password', subject: 'pgkeeper', at: Date.now() + 29 * 86_400_000 }],
+    }),
+  ],
+];
+
+/** What the metrics show when the workers have polled this cluster for that long. */
+function findingsAfter(cluster: ClusterPoll, minutes: number): NonNullable<Case['added']> {
+  const ledger = new FindingLedger(1);
+  for (const now of [0, minutes]) ledger.take(publishedDiagnosis(diagnose({ cluster })), now);
+  return ledger.findings
+    .filter(({ isLasting }) => isLasting)
+    .map(({ code, node, severity }) => lasts(code, node ?? '', severity));
+}
+
+test('the fault of each former rule raises an alert of the same severity, in time', (context) => {
+  const list = faults.map(([rule, code, severity, minutes, cluster]): Case => {
+    const ofFault = (after: number) =>
+      findingsAfter(cluster, after).filter(([, labels]) =>
+        labels.startsWith(`level="${severity === 'critical' ? 'problem' : 'warning'}",code="${code}"`),
+      );
+    assert.deepEqual(ofFault(minutes - 0.1), [], `${rule}: ${code} is early`);
+    assert.notDeepEqual(ofFault(minutes), [], `${rule}: ${code} is missing`);
+    return {
+      name: `${rule}: ${code}`,
+      added: ofFault(minutes).slice(0, 1),
+      alerts: [severity === 'critical' ? 'Problem' : 'Warning'],
+      labels: `severity="${severity}",code="${code}"`,
+    };
+  });
+  assertAlerts(context, list, 2);
+});
+
+test("the slot of pgkeeper's own node, and a short wait for the archive, are no findings", () => {
+  const largeSlots = [{ name: 'pgkeeper_node_n3', bytes: 6e9 }];
+  assert.deepEqual(
+    findingsAfter(withHealth({ largeSlots, archive: { ...archiving, delaySeconds: 240 } }), 60),
+    [],
   );
-  assertAlerts(
-    context,
-    [...list, { name: 'a warning', added: [lasts('full', 'n3', 'warning')], alerts: ['Warning'] }],
-    2,
-  );
+});
+
+test('the manual gives the finding for each former rule', () => {
+  const rows = readFileSync(join(deployFolder, '../docs/prometheus.md'), 'utf8').split('\n');
+  for (const [rule, code] of faults)
+    assert.ok(
+      rows.some((row) => row.startsWith(`| \`Pgkeeper${rule}\``) && row.includes(`\`${code}\``)),
+      `${rule}: ${code}`,
+    );
 });
 
 test('pgkeeper help knows the code of every alert', () => {

@@ -199,6 +199,16 @@ test('the manual lists every metric and alert, and the alerts use only metrics t
   for (const [name] of rules.matchAll(/(?<!")pgkeeper_\w+/g)) assert.ok(text.includes(`\n${name}{`), name);
 });
 
+test('the metrics that only the rules of release 0.9.0 read still exist', async () => {
+  const { text } = await scraperOf(fullView)();
+  const names = `archive_delay_seconds archive_failing backup_interval_seconds can_fail_over commits_held
+    commits_in_two_zones expiry_time_seconds gate_refuses_commits is_standby
+    last_backup_time_seconds login_failing paused replay_lag_bytes server_program_replaced server_up
+    slot_retained_wal_bytes streaming sync_standbys_configured sync_standbys_required voters
+    votes_held`;
+  for (const name of names.split(/\s+/)) assert.ok(text.includes(`\npgkeeper_${name}{`), name);
+});
+
 test('promtool accepts the metrics and the configuration, and the alerts pass their tests', async (context) => {
   if (!isInstalled('promtool')) return skipLoudly(context, 'promtool is not installed');
   const { text } = await scraperOf(fullView, undefined, 'a "quoted" \\ name\n')();
