@@ -7,12 +7,14 @@ groups:
     rules:
       # The workers decide when a finding has lasted, so these rules and event_command agree. They wait for planned work.
       # A worker without a current diagnosis keeps its last findings, which count only if no worker has one.
+      # A node that has dropped out of the cluster without pgkeeper del-node has no diagnosis, and reports that itself.
       - record: pgkeeper:lasting_finding
         expr: |
           max by (cluster_name, level, code, topic, subject) (
             pgkeeper_finding{lasting="true"}
             unless on (cluster_name, node_name)
             (pgkeeper_diagnosis_ok == 0 and on (cluster_name) pgkeeper_diagnosis_ok == 1)
+            or pgkeeper_finding{code="removed"}
           )
 
       # The nodes that maintenance, a restart or a rebuild has taken out. The workers expect that for at most an hour.

@@ -124,6 +124,7 @@ export class Daemon {
     const tally = new DecisionTally();
     const log = decisionLog(logger, (record) => {
       tally.add(record);
+      this.#hooks.removal.review();
       this.#hooks.event.take(record);
       this.#jobs.onDecision(record);
     });
@@ -203,6 +204,7 @@ export class Daemon {
         isLive: () => !this.#stopping,
         clusterName: () => this.settings.clusterName || 'pgkeeper',
         version: programVersion(),
+        removal: () => this.#hooks.removal.peek(),
         hasPatroniMetrics: () => this.settings.patroniMetrics,
         onRoleCheck: (asked) => {
           this.#jobs.onRoleCheck(asked);

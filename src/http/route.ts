@@ -38,6 +38,9 @@ export interface RoleRequest {
   readonly address: string;
 }
 
+/** Whether an operator asked that this server leave the cluster. */
+export type Removal = 'wanted' | 'unwanted';
+
 /** What the worker knows without asking a server. */
 export interface NodeSource {
   /** The node at this moment. */
@@ -47,6 +50,7 @@ export interface NodeSource {
   readonly isLive: () => boolean;
   readonly version: string;
   readonly hasPatroniMetrics?: () => boolean;
+  readonly removal?: () => Removal | null;
   /** Without it, every check is answered at once. */
   readonly heldChecks?: HeldChecks;
   /** Called when the request arrives, also if the answer is held. */

@@ -26,6 +26,8 @@ export interface EventHookOptions {
   /** How long the set-up of a new cluster may still take. It never rejects. */
   readonly setupLeftMs: () => Promise<number>;
   readonly hasTwoNodes: () => boolean;
+  /** It never rejects. */
+  readonly wasRemovedByOperator?: () => Promise<boolean>;
 }
 
 /** Events about another voter or the whole cluster. */
@@ -54,6 +56,9 @@ const recoveries: ReadonlySet<ReasonCode> = new Set<ReasonCode>([
   'cluster-resumed',
   'lease-kept',
 ]);
+
+/** A node that an operator has removed sends only these. Lost commits are news even then. */
+const afterRemoval: ReadonlySet<string> = new Set<ReasonCode>(['commits-left-behind', 'test-page']);
 
 /** A warning is a repeat until it has not occurred for this long. */
 const repeatMs = 5 * 60_000;
@@ -226,6 +231,7 @@ export class EventHook {
   async #call({ lines, ...run }: Alert): Promise<boolean> {
     const [command, before] = [this.#options.command(), this.error];
     if (command.trim() === '') return true;
+    if (!afterRemoval.has(run.event) && (await this.#options.wasRemovedByOperator?.())) return true;
     const environment = { ...run.environment, PGKEEPER_SENTENCE: lines.map(withDelay).join('\n') };
     const { ok, detail } = await this.#options.run(command, { ...run, environment });
     this.#failure = ok ? null : { command, error: detail, at: performance.now() };

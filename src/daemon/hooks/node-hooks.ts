@@ -10,11 +10,13 @@ import { CommandHooks, type HookContext, runHook } from '../../process/hook.js';
 import type { Settings } from '../../settings/settings.js';
 import type { Worker } from '../../worker/worker.js';
 import { EventHook } from './event-hook.js';
+import { RemovalWatch } from './removal.js';
 import { RoleHook } from './role-hook.js';
 
 export interface NodeHooks {
   readonly role: RoleHook;
   readonly event: EventHook;
+  readonly removal: RemovalWatch;
   /** The ports through which the core runs commands and pauses PgBouncer. */
   readonly portsFor: (emit: Emit) => { readonly hooks: CommandHooks; readonly pools: PgBouncerPools };
   /** The consoles of the pools that may still be paused. */
@@ -61,7 +63,9 @@ export function createHooks(
     async: outward().asyncCommand,
   });
   let pools: PgBouncerPools | null = null;
+  const removal = new RemovalWatch(worker, () => settings().ownConninfo);
   return {
+    removal,
     poolConsoles: () => outward().pgbouncer,
     unresumedPools: () => pools?.unresumed ?? [],
     role: new RoleHook({
@@ -77,6 +81,7 @@ export function createHooks(
       onChange: onEventError,
       // An age that cannot be read silences nothing.
       setupLeftMs: () => withClient(settings().ownConninfo, session, readSetupLeftMs).catch(() => 0),
+      wasRemovedByOperator: async () => (await removal.read()) === 'wanted',
       hasTwoNodes: () => areTwoNodes(worker().registry?.voters ?? []),
       view: () => worker().view(),
       run: (command, run) => runHook(command, run, context),

@@ -15,6 +15,12 @@ export interface FindingFigures {
   }[];
 }
 
+/** The cluster no longer knows that node, so only its own worker can report it. */
+export function figuresOfRemoved(node: string): FindingFigures {
+  const removed = { severity: 'problem', code: 'removed', topic: 'registry', node, isLasting: true };
+  return { isCurrent: false, canFailOver: null, findings: [removed] };
+}
+
 export function addDiagnosisMetrics(
   scrape: Scrape,
   { isCurrent, canFailOver, findings }: FindingFigures,

@@ -5,7 +5,7 @@ import { type Answer, type NodeSource, type Route, textAnswer } from '../route.j
 import { sharedRead } from '../shared-read.js';
 import { addArchiveMetrics, addBackupMetrics, type BackupStatus, unknownBackup } from './backup-metrics.js';
 import type { DecisionTally } from './decision-tally.js';
-import { addDiagnosisMetrics, type FindingFigures } from './diagnosis-metrics.js';
+import { addDiagnosisMetrics, type FindingFigures, figuresOfRemoved } from './diagnosis-metrics.js';
 import { addLoginMetrics, type LoginFigures } from './login-metrics.js';
 import { addHostMetrics, addNodeMetrics } from './node-metrics.js';
 import { addPatroniMetrics } from './patroni-metrics.js';
@@ -25,7 +25,7 @@ export function metricsRoute(
   readBackup: () => Promise<BackupStatus | null> = async () => null,
   findings: () => FindingFigures = () => ({ isCurrent: false, canFailOver: null, findings: [] }),
 ): Route {
-  const worker = new WorkerMetrics(tally, source.version);
+  const worker = new WorkerMetrics(tally);
   const latestFigures = sharedRead(readFigures, figuresKeepMs);
   const latestBackup = sharedRead(readBackup, figuresKeepMs);
   const answer = async (query: URLSearchParams): Promise<Answer> => {
@@ -46,6 +46,10 @@ export function metricsRoute(
     };
     if (format === 'patroni') return asPatroni();
     const scrape = new Scrape(format, { cluster_name: cluster, node_name: view.name });
+    scrape.gauge('build_info', 'The version of pgkeeper.', [[{ version: source.version }, 1]]);
+    const removal = source.removal?.();
+    // No rule can then raise an alert for this server, or take its view for the cluster's.
+    if (removal === 'wanted') return scrape.answer();
     addNodeMetrics(scrape, view, figures);
     scrape.gauge(
       'server_query_ok',
@@ -56,7 +60,7 @@ export function metricsRoute(
     if (backup !== null) addBackupMetrics(scrape, backup);
     addHostMetrics(scrape, hostConditions());
     addLoginMetrics(scrape, logins());
-    addDiagnosisMetrics(scrape, findings());
+    addDiagnosisMetrics(scrape, removal === 'unwanted' ? figuresOfRemoved(view.name) : findings());
     worker.addTo(scrape);
     const own = await scrape.answer();
     return source.hasPatroniMetrics?.() ? { ...own, body: `${own.body}\n${(await asPatroni()).body}` } : own;

@@ -8,7 +8,6 @@ const sampleMs = 100;
 
 export class WorkerMetrics {
   readonly #tally: DecisionTally;
-  readonly #version: string;
   readonly #takeovers = new Histogram({
     name: 'pgkeeper_takeover_duration_seconds',
     help: 'Time from the loss of the old master, or its handover, until this node was ready as master.',
@@ -23,16 +22,14 @@ export class WorkerMetrics {
     registers: [],
   });
 
-  constructor(tally: DecisionTally, version: string) {
+  constructor(tally: DecisionTally) {
     this.#tally = tally;
-    this.#version = version;
     for (const kind of ['failover', 'switchover']) this.#takeovers.zero({ kind });
     this.#sampleLoop();
   }
 
   addTo(scrape: Scrape): void {
     const tally = this.#tally;
-    scrape.gauge('build_info', 'The version of pgkeeper.', [[{ version: this.#version }, 1]]);
     scrape.gauge('worker_start_time_seconds', 'When the worker started.', performance.timeOrigin / 1000);
     scrape.gauge('worker_resident_memory_bytes', 'Resident memory of the worker.', process.memoryUsage.rss());
     // Every code starts at 0. Prometheus cannot see an increase in a series that starts at 1.

@@ -1,4 +1,4 @@
-/** What the pager gets for planned work, a crash and a failover. */
+/** What the pager gets for planned work, a crash, a failover and a removal. */
 
 import assert from 'node:assert/strict';
 import { chmodSync, rmSync, writeFileSync } from 'node:fs';
@@ -182,4 +182,46 @@ describe('the pager', { concurrency: false, skip: whyMissing('haproxy-13', 'pgbo
     for (const host of standbys()) await host.pgCtl('start', '-l', `${host.data}.start.log`);
     await until('each end is paged', untilPaged('finding-ended'), 120_000, 200);
   });
+
+  cluster.step(
+    'a node that del-node has removed raises no alert, and one that is dropped by hand does',
+    async () => {
+      master = await cluster.untilWhole();
+      const [host = master] = standbys();
+      const removals = (): number => host.workerLog.split('cannot find this node in the registry').length - 1;
+      const pagesOfHost = (): readonly Page[] => cluster.takePages().filter(({ node }) => node === host.name);
+      const isSilent = async (): Promise<boolean> =>
+        (await cluster.metricsOf(host)).match(/^pgkeeper_\w+/gm)?.join() === 'pgkeeper_build_info';
+      await cluster.untilHealthy();
+      cluster.takePages();
+      await run('del-node', host.name);
+      await until('the worker notices its removal', () => removals() > 0);
+      await until('it has no metric to alert on', isSilent);
+      // More than the delay of a page.
+      await delay(8000);
+      assert.deepEqual(pagesOfHost(), []);
+      await host.killWorker();
+      host.startWorker();
+      await until('its next worker has no such metric either', isSilent);
+
+      await run('add-node', host.name, cluster.conninfoOf(host));
+      await cluster.untilWhole();
+      await until('it has its metrics again', async () =>
+        /^pgkeeper_is_standby.* 1$/m.test(await cluster.metricsOf(host)),
+      );
+      await until('it votes again', async () =>
+        /^pgkeeper_votes_held.* 3$/m.test(await cluster.metricsOf(master)),
+      );
+      assert.deepEqual(pagesOfHost(), []);
+      await master.query(
+        `set pg_keeper.edit_node_info = on; delete from pgkeeper.node_info where name = '${host.name}'`,
+      );
+      await cluster.untilPage('the removal', ({ node, event }) => node === host.name && event === 'removed');
+      const metrics = await until('it has a finding', async () => {
+        const text = await cluster.metricsOf(host);
+        return text.includes('level="problem",code="removed"') && text;
+      });
+      cluster.assertAlertFires((await cluster.metricsOf(master)) + metrics, 'removed');
+    },
+  );
 });

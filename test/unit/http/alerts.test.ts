@@ -40,6 +40,8 @@ interface Case {
   readonly changes?: readonly (readonly [RegExp, number | null])[];
   /** Every worker that answers has these. */
   readonly added?: readonly (readonly [metric: string, labels: string, value: number])[];
+  /** Only these have `added`. */
+  readonly addedOn?: readonly string[];
   readonly down?: string;
   readonly alerts: readonly string[];
   /** The alerts have these. */
@@ -125,10 +127,22 @@ const cases: readonly Case[] = [
     alerts: ['WorkerDown'],
   },
   { name: 'a removed node', down: 'n3', changes: [[/peer="n3"/, null]], alerts: [] },
+  {
+    name: 'a removed node that still runs',
+    changes: [[/peer="n3"|^pgkeeper_(?!build_info).*node_name="n3"/, null]],
+    alerts: [],
+  },
+  {
+    name: 'a node that has dropped out by itself',
+    changes: [[/diagnosis_ok.*"n3"/, 0]],
+    added: [lasts('removed', 'n3')],
+    addedOn: ['n3'],
+    alerts: ['Problem'],
+  },
 ];
 
 function testOf(
-  { name, changes = [], added = [], down, alerts, labels = '' }: Case,
+  { name, changes = [], added = [], addedOn = nodes, down, alerts, labels = '' }: Case,
   minutes: number,
 ): object {
   const after = (series: string, value: string): string | number | null => {
@@ -140,7 +154,7 @@ function testOf(
     const next = after(series, value);
     return { series, values: `${value} ${value} ${next === null ? 'stale' : `${next}x45`}` };
   });
-  const more = nodes
+  const more = addedOn
     .filter((node) => node !== down)
     .flatMap((node) =>
       added.map(([metric, labels, value]) => ({
