@@ -1,4 +1,4 @@
-/** Writes haproxy.cfg for a cluster. Pure. deploy/haproxy.cfg is its result for three example nodes. */
+/** Writes haproxy.cfg for a cluster, and the rules that Compose and the chart share with it (deploy-files.ts). Pure. */
 
 import { keepalives } from '../settings/keepalives.js';
 
@@ -102,49 +102,91 @@ listen tls-${label}
 `;
 }
 
+/** A node, as the words that stand for it in the rules. */
+export interface RuleNode {
+  readonly label: string;
+  /** Its place among the nodes that can be master. A variable's name allows fewer characters than a label. */
+  readonly number: string;
+  readonly server: string;
+  /** The address of its role checks, and the word `check`. */
+  readonly asking: string;
+}
+
+/** Gives the text of each node, one below the other. */
+type Repeat = (text: (node: RuleNode) => string) => string;
+
+/** What differs between hosts, Compose and the chart. Added lines begin with their line break. */
+export interface RuleSite
+  extends Pick<HaproxyPlan, 'failoverMs' | 'checkMs' | 'tcpTimeoutMs' | 'maxLagBytes'> {
+  /** The workers know the proxy by this. */
+  readonly name: string;
+  /** The addresses of the nodes that can be master, with commas. */
+  readonly listed: string;
+  /** Their labels, each between these two texts, with commas. */
+  readonly joinLabels: (before: string, after: string) => string;
+  readonly forCandidates: Repeat;
+  /** These include the read replicas. */
+  readonly forReaders: Repeat;
+  /** The judge's socket. */
+  readonly judge: string;
+  readonly judgeLines?: string;
+  readonly hasLog?: boolean;
+  readonly maxConnections: string;
+  /** Continues the line `default-server`, which ends the defaults. */
+  readonly afterDefaultServer: string;
+  /** Further sections. */
+  readonly relays?: readonly string[];
+  readonly writeBind: string;
+  readonly readBind: string;
+  readonly balance: string;
+  readonly readLines?: string;
+  /** For the servers of the read port. */
+  readonly readOptions?: string;
+}
+
+/** The part of a site that follows from a list of nodes. */
+export function siteOfNodes(
+  candidates: readonly RuleNode[],
+  readers = candidates,
+): Pick<RuleSite, 'joinLabels' | 'forCandidates' | 'forReaders'> {
+  return {
+    joinLabels: (before, after) => candidates.map(({ label }) => before + label + after).join(),
+    forCandidates: (text) => candidates.map(text).join('\n'),
+    forReaders: (text) => readers.map(text).join('\n'),
+  };
+}
+
 export function haproxyCfg(plan: HaproxyPlan): string {
-  const { bind, writePort, readPort, failoverMs, checkMs, maxLagBytes, dnsNames = [] } = plan;
-  const linesFor =
-    (nodes: readonly ProxyNode[]) =>
-    (line: (label: string, node: ProxyNode) => string): string =>
-      nodes.map((node) => `    ${line(labelOf(node.name, plan.nodes.indexOf(node)), node)}`).join('\n');
+  const { bind, writePort, readPort, dnsNames = [] } = plan;
   const candidates = plan.nodes.filter(({ isReplica }) => !isReplica);
-  const [each, eachReader] = [linesFor(candidates), linesFor(plan.nodes)];
-  const list = `proxy=${bind.slice(0, 70) || '*'}:${writePort}&nodes=${candidates.map(({ server }) => `${server.host}:${server.port}`).join()}`;
-  const alive = candidates.map(
-    (node) => `%[srv_is_up(alive/${labelOf(node.name, plan.nodes.indexOf(node))})]`,
-  );
   const address = (endpoint: Endpoint): string =>
     endpointText(endpoint) +
     (dnsNames.includes(endpoint.host) ? ' resolvers dns resolve-prefer ipv4 resolve-opts allow-dup-ip' : '');
-  const silence = `tcp-ut ${Math.ceil(Math.max(plan.tcpTimeoutMs ?? 15_000, failoverMs) / 1000)}s`;
   const judge = `abns@pgkeeper-${bind.replace(/[^\w.-]/g, '_').slice(0, 60)}-${writePort}`;
   const relayOf = (node: ProxyNode): string => `${judge}-tls${plan.nodes.indexOf(node) + 1}`;
-  const asking = (node: ProxyNode): string =>
-    `${node.listener.hasTls ? relayOf(node) : address(node.listener)} check`;
-  const relays = plan.nodes.flatMap((node, place) =>
-    node.listener.hasTls ? tlsRelay(labelOf(node.name, place), relayOf(node), address(node.listener)) : [],
-  );
-  const waitMs = waitMsOf(failoverMs);
-  const retryMs = Math.min(checkMs, 1000);
-  // A held check and its round trip must fit into `timeout check`, with time to spare for a busy worker.
-  const holdMs = Math.max(0, 700 - Math.max(checkMs, 100));
-  // A variable's name allows fewer characters than a label.
-  const numberOf = (node: ProxyNode): number => candidates.indexOf(node) + 1;
-  const steppedDown = candidates.map((node) => {
-    const label = labelOf(node.name, plan.nodes.indexOf(node));
-    return `backend stepped-down-${label}
-    no log
-    timeout check 10s
-    # A held check on a silent or rebooted host must not hide the next answer.
-    srvtcpka-idle 1s
-    srvtcpka-cnt 1
-    option httpchk
-    http-check send meth HEAD uri-lf /stepped-down?permit=1&wait=5000&seen=%[var(proc.stays${numberOf(node)})]
-    http-check expect status 200-599
-    http-check set-var(proc.stays${numberOf(node)}) res.fhdr_cnt(pgkeeper-stays)
-    server ${label} ${asking(node)} inter ${checkMs}ms
-`;
+  const wordsOf = (node: ProxyNode): RuleNode => ({
+    label: labelOf(node.name, plan.nodes.indexOf(node)),
+    number: String(candidates.indexOf(node) + 1),
+    server: address(node.server),
+    asking: `${node.listener.hasTls ? relayOf(node) : address(node.listener)} check`,
+  });
+  const escaped = (text: string): string => text.replaceAll('%', '%%');
+  const rules = haproxyRules({
+    ...plan,
+    ...siteOfNodes(candidates.map(wordsOf), plan.nodes.map(wordsOf)),
+    name: escaped(`${bind.slice(0, 70) || '*'}:${writePort}`),
+    listed: escaped(candidates.map(({ server }) => `${server.host}:${server.port}`).join()),
+    judge,
+    hasLog: true,
+    maxConnections: '4000',
+    afterDefaultServer: ` init-addr libc,none${ownLines(plan, 'defaults')}`,
+    relays: plan.nodes.flatMap((node, place) =>
+      node.listener.hasTls ? tlsRelay(labelOf(node.name, place), relayOf(node), address(node.listener)) : [],
+    ),
+    writeBind: `bind ${endpointText({ host: bind, port: writePort })}${ownLines(plan, 'write')}`,
+    readBind: `bind ${endpointText({ host: bind, port: readPort })}`,
+    balance: plan.balance ?? 'leastconn',
+    readLines: ownLines(plan, 'read'),
   });
   return `${plan.heading.map((line) => `# ${line}`).join('\n')}
 
@@ -155,10 +197,36 @@ global${plan.isUnprivileged === true ? '' : changeOfUser}
     # HAProxy takes every server for up until its first check, so run the first checks at once.
     max-spread-checks 1ms${ownLines(plan, 'global')}
 ${dnsNames.length > 0 ? resolversOf(plan) : ''}
-defaults
-    mode tcp
-    log global
-    maxconn 4000
+${rules}`;
+}
+
+/** From the section `defaults` to the read port. */
+export function haproxyRules(site: RuleSite): string {
+  const { failoverMs, checkMs, maxLagBytes, judge, readOptions = '' } = site;
+  const each: Repeat = (line) => site.forCandidates((node) => `    ${line(node)}`);
+  const eachReader: Repeat = (line) => site.forReaders((node) => `    ${line(node)}`);
+  const silence = `tcp-ut ${Math.ceil(Math.max(site.tcpTimeoutMs ?? 15_000, failoverMs) / 1000)}s`;
+  const waitMs = waitMsOf(failoverMs);
+  const retryMs = Math.min(checkMs, 1000);
+  // A held check and its round trip must fit into `timeout check`, with time to spare for a busy worker.
+  const holdMs = Math.max(0, 700 - Math.max(checkMs, 100));
+  const steppedDown = site.forCandidates(
+    ({ label, number, asking }) => `backend stepped-down-${label}
+    no log
+    timeout check 10s
+    # A held check on a silent or rebooted host must not hide the next answer.
+    srvtcpka-idle 1s
+    srvtcpka-cnt 1
+    option httpchk
+    http-check send meth HEAD uri-lf /stepped-down?permit=1&wait=5000&seen=%[var(proc.stays${number})]
+    http-check expect status 200-599
+    http-check set-var(proc.stays${number}) res.fhdr_cnt(pgkeeper-stays)
+    server ${label} ${asking} inter ${checkMs}ms
+`,
+  );
+  return `defaults
+    mode tcp${site.hasLog ? '\n    log global' : ''}
+    maxconn ${site.maxConnections}
 
     # A connection that finds no server is tried again every ${retryMs} ms, for ${Math.round(waitMs / 1000)} s.
     # The pause between two attempts is \`timeout connect\`, but at most 1 s. That timeout must be at least two round trips to a node.
@@ -185,7 +253,7 @@ defaults
     srvtcpka-idle 5s
     srvtcpka-intvl 1s
     srvtcpka-cnt 60
-    default-server rise 1 fall 1 init-addr libc,none${ownLines(plan, 'defaults')}
+    default-server rise 1 fall 1${site.afterDefaultServer}
 
 # With the list and the parameters after it, pgkeeper warns of a node that this file lacks, or that this proxy does not reach.
 # permit=1 tells the workers that this proxy finds a master without its worker.
@@ -193,15 +261,15 @@ defaults
 # At a start every server is up without an answer, so /primary is held only once a master has answered.
 backend primary
     option httpchk
-    http-check send meth HEAD uri-lf /primary?${list.replaceAll('%', '%%')}&alive=${alive.join()}&host=%H&pid=%pid&permit=1&wait=%[var(proc.wait)]
+    http-check send meth HEAD uri-lf /primary?proxy=${site.name}&nodes=${site.listed}&alive=${site.joinLabels('%[srv_is_up(alive/', ')]')}&host=%H&pid=%pid&permit=1&wait=%[var(proc.wait)]
     http-check send-state
     http-check expect status 200
     http-check set-var(proc.wait) int(${holdMs})
     http-check set-var(proc.master) srv_name
-${each((label, node) => `server ${label} ${asking(node)} inter ${checkMs}ms`)}
+${each(({ label, asking }) => `server ${label} ${asking} inter ${checkMs}ms`)}
 
-# Each worker's last answer counts until its next one. Only a "no" has the header, and no worker before 0.7.0 sends it.
-${[...steppedDown, ...relays].join('\n')}
+# Each worker's last answer counts until its next one. Only a "no" has the header.
+${[steppedDown, ...(site.relays ?? [])].join('\n')}
 # Up while the judge wants to keep the last master, and that server answers. So no client is sent to a frozen one.
 # It takes three checks, so that the worker has been asked again by then.
 backend kept
@@ -214,7 +282,7 @@ backend kept
     tcp-check connect default linger
     tcp-check send-binary 0000000804d21630
     tcp-check expect rstring ^[GNE]
-${each((label, node) => `server ${label} ${address(node.server)} check inter ${5 * checkMs}ms fastinter ${checkMs}ms downinter ${checkMs}ms rise 3`)}
+${each(({ label, server }) => `server ${label} ${server} check inter ${5 * checkMs}ms fastinter ${checkMs}ms downinter ${checkMs}ms rise 3`)}
     # Usually no node is up here, and HAProxy would raise an alert for that.
     server wait 127.0.0.1:1 backup
 
@@ -222,14 +290,14 @@ backend replica
     option httpchk HEAD /replica?${maxLagBytes === undefined ? '' : `lag=${maxLagBytes}&`}wait=${holdMs}
     http-check send-state
     http-check expect status 200
-${eachReader((label, node) => `server ${label} ${asking(node)} inter ${checkMs}ms`)}
+${eachReader(({ label, asking }) => `server ${label} ${asking} inter ${checkMs}ms`)}
 
 # Up while a standby has lost its master. The sessions on it then end, because they would read old rows.
 backend cut-off
     no log
     option httpchk HEAD /cut-off
     http-check expect status 200
-${eachReader((label, node) => `server ${label} ${asking(node)} inter 1s`)}
+${eachReader(({ label, asking }) => `server ${label} ${asking} inter 1s`)}
     server wait 127.0.0.1:1 backup
 
 # Asks the server itself whether it offers GSS encryption, which needs no login. Two failures span T.
@@ -239,13 +307,13 @@ backend alive
     tcp-check connect default linger
     tcp-check send-binary 0000000804d21630
     tcp-check expect rstring ^[GNE]
-${eachReader((label, { server }) => `server ${label} ${address(server)} check inter ${Math.ceil(failoverMs / 2)}ms fall 2`)}
+${eachReader(({ label, server }) => `server ${label} ${server} check inter ${Math.ceil(failoverMs / 2)}ms fall 2`)}
 
 # Judges the node that a check names: 200 for the master, 503 if another node is master, and 404 while none is.
 # So sessions outlast a restart of the master's worker, and end as soon as a silent master has a successor.
 # For /reader: 200 for a standby in service, 404 while its server still answers and is not cut off, and otherwise 503.
 frontend judge
-    mode http
+    mode http${site.judgeLines ?? ''}
     no log
     bind ${judge}
     bind ${judge}-late name late
@@ -253,7 +321,7 @@ frontend judge
     tcp-request content accept if !{ so_name late } || WAIT_END
     # While the verdicts agree with the workers, a check rests for 2 s before its answer.
     # After a reload, another process may be asking, so each check says how many masters its process sees.
-${each((label) => `use_backend judging if { srv_is_up(verdict/${label}) } !{ srv_is_up(primary/${label}) }`)}
+${each(({ label }) => `use_backend judging if { srv_is_up(verdict/${label}) } !{ srv_is_up(primary/${label}) }`)}
     use_backend rest if !{ so_name late } { req.hdr(masters) -m str 1 } { nbsrv(verdict) eq 1 } { nbsrv(primary) eq 1 } { var(proc.settled) -m found }
     default_backend judging
 
@@ -262,14 +330,14 @@ ${each((label) => `use_backend judging if { srv_is_up(verdict/${label}) } !{ srv
 backend rest
     mode http
     no log
-${each((label) => `use-server ${label} if TRUE`)}
-${each((label) => `server ${label} ${judge}-late track primary/${label} backup on-marked-down shutdown-sessions`)}
-${each((label) => `server ${label}-as-master ${judge} track primary/${label} on-marked-up shutdown-backup-sessions`)}
+${each(({ label }) => `use-server ${label} if TRUE`)}
+${each(({ label }) => `server ${label} ${judge}-late track primary/${label} backup on-marked-down shutdown-sessions`)}
+${each(({ label }) => `server ${label}-as-master ${judge} track primary/${label} on-marked-up shutdown-backup-sessions`)}
 
 backend judging
     mode http
-${eachReader((label) => `http-request return status 200 if { srv_is_up(replica/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
-${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${label}) } !{ srv_is_up(cut-off/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
+${eachReader(({ label }) => `http-request return status 200 if { srv_is_up(replica/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
+${eachReader(({ label }) => `http-request return status 404 if { srv_is_up(alive/${label}) } !{ srv_is_up(cut-off/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=reader/${label};" }`)}
     # A node first takes no new connections. Those that still try to reach it then move on, and are not closed.
     http-request return status 404 if { path /reader } { req.fhdr(x-haproxy-server-state) -m beg UP }
     http-request return status 503 if { path /reader }
@@ -277,18 +345,18 @@ ${eachReader((label) => `http-request return status 404 if { srv_is_up(alive/${l
     http-request set-var(proc.started) date(0,ms) unless { var(proc.started) -m found }
     http-request set-var(proc.settled) bool(true) if { date(0,ms),sub(proc.started) ge 200 }
     # While no node answers /primary, the last one that did is the master, unless it has stepped down.
-${each((label, node) => `http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- ${label} } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
+${each(({ label, number }) => `http-request set-var(txn.kept) var(proc.master) if { nbsrv(primary) eq 0 } { var(proc.master) -m str -- ${label} } { var(proc.stays${number}) -m int 1 }`)}
     # If none has since the start of HAProxy, it is the only one whose worker says that it stays.
     # All workers get 500 ms for their first answer.
     http-request set-var(txn.staying) int(0) if { nbsrv(primary) eq 0 } !{ var(proc.master) -m found } { date(0,ms),sub(proc.started) ge 500 }
-${each((_, node) => `http-request set-var(txn.staying) var(txn.staying),add(1) if { var(proc.stays${numberOf(node)}) -m int 1 }`)}
-${each((label, node) => `http-request set-var(txn.kept) str(${label}) if { var(txn.staying) -m int 1 } { var(proc.stays${numberOf(node)}) -m int 1 }`)}
-${each((label) => `http-request set-var(proc.master) var(txn.kept) if { var(txn.staying) -m int 1 } { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) }`)}
+${each(({ number }) => `http-request set-var(txn.staying) var(txn.staying),add(1) if { var(proc.stays${number}) -m int 1 }`)}
+${each(({ label, number }) => `http-request set-var(txn.kept) str(${label}) if { var(txn.staying) -m int 1 } { var(proc.stays${number}) -m int 1 }`)}
+${each(({ label }) => `http-request set-var(proc.master) var(txn.kept) if { var(txn.staying) -m int 1 } { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) }`)}
     http-request return status 200 if { path /kept } { query,strcmp(txn.kept) eq 0 }
-${each((label) => `http-request return status 200 if { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
+${each(({ label }) => `http-request return status 200 if { var(txn.kept) -m str -- ${label} } { srv_is_up(kept/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
     # After a start of HAProxy, a silent node is up although it has never answered.
     http-request return status 404 unless { nbsrv(primary) eq 1 } { var(proc.master) -m found }
-${each((label) => `http-request return status 200 if { srv_is_up(primary/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
+${each(({ label }) => `http-request return status 200 if { srv_is_up(primary/${label}) } { req.fhdr(x-haproxy-server-state) -m sub "name=verdict/${label};" }`)}
     http-request return status 503
 
 # A check that fails because HAProxy itself stalls must end no session, so it takes three after one that was cut short.
@@ -298,16 +366,16 @@ backend verdict
     http-check send meth HEAD uri / hdr masters %[nbsrv(verdict)]
     http-check send-state
     http-check disable-on-404
-${each((label) => `server ${label} ${judge} check inter 30ms fastinter 5ms downinter 15ms fall 4`)}
+${each(({ label }) => `server ${label} ${judge} check inter 30ms fastinter 5ms downinter 15ms fall 4`)}
 
 backend reader
     option httpchk HEAD /reader
     http-check send-state
     http-check disable-on-404
-${eachReader((label) => `server ${label} ${judge} check inter 500ms fastinter 100ms fall 3`)}
+${eachReader(({ label }) => `server ${label} ${judge} check inter 500ms fastinter 100ms fall 3`)}
 
 listen write
-    bind ${endpointText({ host: bind, port: writePort })}${ownLines(plan, 'write')}
+    ${site.writeBind}
     # At a start or a reload, every server is up until its first check. After a failover, two can be up for a moment.
     # New connections wait here meanwhile, because HAProxy would send them to any of those servers.
     tcp-request inspect-delay 200ms
@@ -316,14 +384,14 @@ listen write
     # HAProxy passes on a 404 of a tracked server only with these two lines.
     option httpchk
     http-check disable-on-404
-${each((label, { server }) => `server ${label} ${address(server)} ${silence} track verdict/${label} on-marked-down shutdown-sessions`)}
+${each(({ label, server }) => `server ${label} ${server} ${silence} track verdict/${label} on-marked-down shutdown-sessions`)}
     # With no server up, HAProxy would close new connections. Nothing listens here, so they are retried.
     server wait 127.0.0.1:1 backup
 
 listen read
-    bind ${endpointText({ host: bind, port: readPort })}
-    balance ${plan.balance ?? 'leastconn'}
-    hash-type consistent${ownLines(plan, 'read')}
+    ${site.readBind}
+    balance ${site.balance}
+    hash-type consistent${site.readLines ?? ''}
     # While several servers are up, HAProxy uses up the retries without a pause.
     # So new connections wait here while a standby is up that has just failed its role check.
     tcp-request inspect-delay 600ms
@@ -331,9 +399,9 @@ listen read
     tcp-request content accept if { nbsrv(reader),sub(txn.replicas) le 0 } || WAIT_END
     option httpchk
     http-check disable-on-404
-${eachReader((label, { server }) => `server ${label} ${address(server)} ${silence} track reader/${label} on-marked-down shutdown-sessions`)}
+${eachReader(({ label, server }) => `server ${label} ${server}${readOptions} ${silence} track reader/${label} on-marked-down shutdown-sessions`)}
     # With no standby left, the master serves the reads.
-${each((label, { server }) => `server ${label}-as-master ${address(server)} ${silence} track verdict/${label} on-marked-down shutdown-sessions backup`)}
+${each(({ label, server }) => `server ${label}-as-master ${server}${readOptions} ${silence} track verdict/${label} on-marked-down shutdown-sessions backup`)}
     server wait 127.0.0.1:1 backup
 `;
 }

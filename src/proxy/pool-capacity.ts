@@ -4,6 +4,7 @@ import type pg from 'pg';
 import { queryWithTimeout } from '../postgres/client/connect.js';
 import { show } from '../postgres/upkeep/pool-console.js';
 import { poolRole } from '../postgres/upkeep/pool-login.js';
+import { ofWorkers } from './pool-limits.js';
 
 export interface Capacity {
   readonly maxConnections: number;
@@ -17,7 +18,11 @@ export async function readCapacity(client: pg.Client, nodes: number): Promise<Ca
     current_setting('superuser_reserved_connections')::int + coalesce(current_setting('reserved_connections', true)::int, 0) as reserved,
     array(select datname::text from pg_database where datallowconn and not datistemplate) as databases`;
   const [{ max, reserved, databases }] = (await queryWithTimeout(client, sql, [], 5000)).rows;
-  return { maxConnections: max, available: max - reserved - (4 * nodes + 2), databases };
+  return {
+    maxConnections: max,
+    available: max - reserved - (ofWorkers.perNode * nodes + ofWorkers.more),
+    databases,
+  };
 }
 
 /** For a pool whose sessions HAProxy does not limit. Without a cap, each role that has used a database counts. */

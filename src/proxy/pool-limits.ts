@@ -7,14 +7,19 @@
  */
 import { createHash } from 'node:crypto';
 import { waitMsOf } from './haproxy-cfg.js';
-import type { Capacity } from './pool-capacity.js';
 
 /** The pool's sessions and its lookups of passwords must fit into the 4000 connections of the write port. */
 const maxSessions = 3600;
 
-/** Leaves a tenth to the write port, and each pool one session for its lookups of passwords. */
-export function sessionsPerPool({ available }: Pick<Capacity, 'available'>, pools: number): number {
-  return Math.min(maxSessions, Math.max(2, Math.floor((0.9 * available) / pools) - 1));
+/** The connections that the workers keep on the master. */
+export const ofWorkers = { perNode: 4, more: 2 };
+
+/** The pools leave a tenth to the write port, and each keeps one session for its lookups of passwords. */
+export const poolShare = { tenths: 9, lookups: 1, min: 2 };
+
+export function sessionsPerPool({ available }: { readonly available: number }, pools: number): number {
+  const { tenths, lookups, min } = poolShare;
+  return Math.min(maxSessions, Math.max(min, Math.floor((tenths * available) / (10 * pools)) - lookups));
 }
 
 /** One application leaves these free, for its cancel requests and for the first session of another application. */
@@ -37,9 +42,13 @@ export function entryHostFor(bind: string | null): string {
   return `127.${128 + (a % 127)}.${b}.${c}`;
 }
 
-/** For the `lines` of haproxy.cfg. Further connections wait in the kernel's queue. */
+/** Further connections wait in the kernel's queue. */
+export const entryBind = (host: string, port: number, sessions: number | string): string =>
+  `bind ${host}:${port} maxconn ${sessions} backlog 1024`;
+
+/** For the `lines` of haproxy.cfg. */
 export const entryLine = (host: string, port: number, sessions: number): string =>
-  `write: bind ${host}:${port} maxconn ${sessions} backlog 1024`;
+  `write: ${entryBind(host, port, sessions)}`;
 
 /** For the section [pgbouncer]. `checksum` is that of a managed pool's files. */
 export function limitLines(sessions: number, failoverMs: number, checksum = ''): string {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { entryLine, poolEntryHost, sessionsPerPool } from '../../../src/proxy/pool-limits.js';
+import { sessionsPerPool } from '../../../src/proxy/pool-limits.js';
 import { misspeltVariables } from '../../../src/settings/misspellings.js';
 import {
   chart,
@@ -13,7 +13,6 @@ import {
   temporaryFolder,
   whyNoHelm,
 } from '../../support/kubernetes-chart.js';
-import { shippedConfig } from '../../support/shipped-config.js';
 import { skipLoudly } from '../../support/skip.js';
 
 const backup = 'backup: {enabled: true, existingClaim: backups}\n';
@@ -334,33 +333,9 @@ describe('the values of the chart', { skip: whyNoHelm() }, () => {
       ]);
   });
 
-  test('hosts, Compose and the chart have the same rules for HAProxy, and for a new pool', () => {
-    // What is left out is about addresses, logs and sizes.
-    const rulesIn = (text: string) =>
-      (/^defaults.*127.0.0.1:1 backup/ms.exec(text)?.[0] ?? assert.fail())
-        .replace(/db-pgkeeper-(\d)/g, (_, number) => `n${Number(number) + 1}`)
-        .replace(
-          /^ *(#|\.|bind|log|maxconn).*|(abns@|\?proxy=)\S+|\S+(?=:5432|:8008)| (resolve\S+|init-addr) \S+|"\$\{READ_BALANCE-|\}"/gm,
-          '',
-        )
-        .split('\n')
-        .filter((line) => line.trim() !== '');
-    for (const text of [shippedConfig('container/haproxy.cfg'), new RenderedChart('').file('haproxy.cfg')]) {
-      assert.deepEqual(rulesIn(text), rulesIn(shippedConfig('haproxy.cfg')));
-      assert.match(text, / \/primary\S+&permit=1&wait=%\[var\(proc.wait\)\]$/m);
-    }
-  });
-
-  test('the pools of Compose and of the chart get the same share of max_connections as those of hosts', () => {
-    const entryAt = (port: number) =>
-      entryLine(poolEntryHost, port, 7).replace('write: ', '').replace(' 7 ', ` "\${POOL_SESSIONS}" `);
-    assert.ok(shippedConfig('container/haproxy.cfg').includes(entryAt(5432)));
-    assert.ok(
-      shippedConfig('container/pool').includes(`SESSIONS:-${sessionsPerPool({ available: 83 }, 1)}}`),
-    );
+  test('the pools of the chart get the same share of max_connections as those of hosts', () => {
     const sessionsWith = (values: string) => {
       const rendered = new RenderedChart('pooler: {enabled: true}\n', ['--set', values]);
-      assert.ok(rendered.file('haproxy.cfg').includes(entryAt(5000)));
       const text = JSON.stringify(rendered.manifest('StatefulSet', '-pool'));
       return [...text.matchAll(/"POOL_SESSIONS","value":"(\d+)"/g)].map(([, count]) => Number(count));
     };

@@ -8,6 +8,7 @@ import {
   requiresTls,
   ruleWarnings,
 } from '../../../src/proxy/client-rules.js';
+import { deployFiles } from '../../../src/proxy/deploy-files.js';
 import { type HaproxyPlan, haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
 import { formatUserlist, passwordInUserlist, tooOldPgBouncer } from '../../../src/proxy/pgbouncer-ini.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
@@ -21,10 +22,7 @@ const nodeAt = (name: string, host: string) => ({
 });
 
 const example: HaproxyPlan = {
-  heading: [
-    'HAProxy for a pgkeeper cluster. Port 5000 leads to the master, port 5001 to the standbys.',
-    '`pgkeeper proxy-config` writes this file with the addresses of your nodes. See docs/clients.md.',
-  ],
+  heading: [],
   bind: '',
   writePort: 5000,
   readPort: 5001,
@@ -33,8 +31,11 @@ const example: HaproxyPlan = {
   checkMs: 100,
 };
 
-test('the shipped haproxy.cfg is what the command writes for three nodes', () => {
-  assert.equal(shippedConfig('haproxy.cfg'), haproxyCfg(example));
+test('the generated files in deploy are up to date, and say in their first line that they are generated', () => {
+  for (const [path, text] of deployFiles()) {
+    assert.equal(shippedConfig(path), text, `${path}: run node scripts/proxy-files.mjs`);
+    assert.match(text, /^.*Generated from/);
+  }
 });
 
 test("a node's name stays one word, and differs from every other server's", () => {

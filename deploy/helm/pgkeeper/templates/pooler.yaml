@@ -3,16 +3,12 @@
 {{- $name := include "pgkeeper.name" . }}
 {{- $tls := .Values.tls.existingSecret }}
 {{- $resources := include "pgkeeper.smallResources" (list . .Values.pooler.resources (dict "cpu" "50m" "memory" "96Mi") (dict "cpu" "1" "memory" "256Mi")) | fromJson }}
-{{- /* As on hosts: the superusers and the workers keep their connections, and the write port a tenth of the rest. */}}
-{{- $connections := merge (dict) (.Values.settings | default dict) (dict "max_connections" 100 "superuser_reserved_connections" 3) }}
-{{- $available := sub $connections.max_connections (add $connections.superuser_reserved_connections $connections.reserved_connections (mul 4 .Values.replicas) 2) }}
-{{- $share := sub (div (mul 9 $available) (mul 10 .Values.pooler.replicas)) 1 }}
 {{- /* The lookups of passwords need two more of HAProxy's connections. */}}
 {{- $room := max 2 (sub .Values.proxy.maxConnections 2) }}
 {{- if gt (int64 .Values.pooler.sessions) $room }}
 {{- fail "pooler.sessions must be at least 2 below proxy.maxConnections. Raise proxy.maxConnections." }}
 {{- end }}
-{{- $sessions := .Values.pooler.sessions | default (max 2 (min $share $room)) | int64 | toString }}
+{{- $sessions := .Values.pooler.sessions | default (min (include "pgkeeper.poolShare" . | int64) $room) | int64 | toString }}
 {{- $variables := ternary (list) (list (dict "name" "POOL_SESSIONS" "value" $sessions)) (and (not .Values.pooler.sessions) (not (not .Values.pooler.plainDefaults))) }}
 {{- if not .Values.auth.existingSecret }}
 {{- $kept := lookup "v1" "Secret" .Release.Namespace (printf "%s-pool" $name) }}
