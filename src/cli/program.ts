@@ -17,6 +17,8 @@ import type { Finish } from '../terminal/exit-codes.js';
 import { printStderr } from '../terminal/output.js';
 import { programVersion } from '../terminal/version.js';
 import { addBackup } from './backup-command.js';
+import { addCheck, addCheckForWorker } from './commands/check/command.js';
+import { addUri } from './commands/uri/command.js';
 import { addConnectionOptions, addWaitOptions } from './connection-flags.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPassword } from './password-command.js';
@@ -143,17 +145,6 @@ function addGuard(program: Command, finish: Finish): void {
     .action(async (options) => {
       const { runGuardCommand } = await import('../daemon/guard.js');
       finish(await runGuardCommand(options));
-    });
-}
-
-/** An internal command, which every worker starts. */
-function addCheckForWorker(program: Command, finish: Finish): void {
-  program
-    .command('check-for-worker', { hidden: true })
-    .option('--cluster', 'also make the checks that concern all nodes')
-    .action(async (options) => {
-      const { runCheckForWorker } = await import('./commands/check/for-worker.js');
-      finish(await runCheckForWorker(options.cluster === true));
     });
 }
 
@@ -326,23 +317,6 @@ function addFailover(program: Command, finish: Finish): void {
     });
 }
 
-function addCheck(program: Command, finish: Finish): void {
-  const command = program
-    .command('check')
-    .summary('Check the configuration and report problems')
-    .description(
-      'Check the prerequisites and settings of this server and the other nodes. The exit code is 1 if ' +
-        'a problem puts failover at risk.',
-    );
-  addSettingsOptions(addConnectionOptions(command))
-    .option('--verbose', 'also list the passed checks and the settings')
-    .option('--json', 'print JSON')
-    .action(async (options) => {
-      const { runCheck } = await import('./commands/check/check.js');
-      finish(await runCheck(loadRequestOf(options), options));
-    });
-}
-
 function addExplain(program: Command, finish: Finish): void {
   const command = program
     .command('explain')
@@ -398,80 +372,6 @@ function addEvents(program: Command, finish: Finish): void {
     .action(async (options) => {
       const { runEvents } = await import('./commands/events.js');
       finish(await runEvents(options));
-    });
-}
-
-function addUri(program: Command, finish: Finish): void {
-  const command = program
-    .command('uri')
-    .summary("Print a connection URI for clients, or the dashboard's link")
-    .description(
-      'Print a connection URI for clients. It lists every node, so that a client always finds the ' +
-        'master.',
-    );
-  addConnectionOptions(command)
-    .option('--client-user <user>', 'role in the URI (default: the one that this command connects as)')
-    .option(
-      '--client-dbname <database>',
-      'database in the URI (default: the one that this command connects to)',
-    )
-    .addOption(
-      new Option(
-        '--pools',
-        'list the PgBouncer pools instead of the nodes, and add timeouts that detect a lost host',
-      ).conflicts(['reads', 'replicas', 'targetSessionAttrs']),
-    )
-    .addOption(
-      new Option(
-        '--ca',
-        'print the certificate with which clients verify the pools, instead of a URI',
-      ).conflicts(['pools', 'haproxy', 'reads', 'replicas', 'driver', 'jdbc', 'withPassword', 'dashboard']),
-    )
-    .addOption(
-      new Option(
-        '--haproxy [port]',
-        "list HAProxy's write port on the pools' hosts, for sessions that cannot use a pool",
-      )
-        .preset('5000')
-        .conflicts(['pools', 'reads', 'replicas', 'targetSessionAttrs']),
-    )
-    .addOption(
-      new Option('--reads', 'prefer a standby; short for --target-session-attrs prefer-standby').conflicts(
-        'targetSessionAttrs',
-      ),
-    )
-    .addOption(
-      new Option(
-        '--replicas',
-        'like --reads, but list the read replicas first, except delayed ones',
-      ).conflicts('targetSessionAttrs'),
-    )
-    .addOption(
-      new Option('--target-session-attrs <kind>', 'the kind of server to connect to')
-        .choices(['read-write', 'primary', 'prefer-standby', 'standby', 'read-only', 'any'])
-        .default('read-write'),
-    )
-    .addOption(
-      new Option('--driver <name>', 'print the form that this driver needs, with a connect timeout')
-        .choices(['libpq', 'psycopg', 'asyncpg', 'jdbc', 'postgres.js', 'node-postgres'])
-        .conflicts('jdbc'),
-    )
-    .option('--connect-timeout <duration>', 'how long a client tries one node (default with --driver: 3s)')
-    .option('--jdbc', 'print a URL for the PostgreSQL JDBC driver')
-    .option('--with-password', 'include the password that this command connected with')
-    .addOption(
-      new Option(
-        '--dashboard [address]',
-        "print the dashboard's link and a job for Prometheus, with their token; give HOST:PORT for a forwarded port",
-      ).conflicts([
-        ...['clientUser', 'clientDbname', 'pools', 'haproxy', 'reads', 'replicas', 'targetSessionAttrs'],
-        ...['driver', 'connectTimeout', 'jdbc', 'withPassword'],
-      ]),
-    )
-    .option('--json', 'print JSON')
-    .action(async (options) => {
-      const { runUri } = await import('./commands/uri/uri.js');
-      finish(await runUri(options));
     });
 }
 

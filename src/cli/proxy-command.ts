@@ -1,9 +1,9 @@
 /** Declares `pgkeeper proxy-config`: its options. See program.ts. */
 
 import { type Command, Option } from 'commander';
+import { collectOption } from '../terminal/collect-option.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
-import { collectOption } from './standby-commands.js';
 
 export function addProxyConfig(program: Command, finish: Finish): void {
   const command = program

@@ -1,7 +1,7 @@
 /** Declares `pgkeeper restore`: its arguments and options. See program.ts. */
 import { type Command, Option } from 'commander';
+import { collectOption } from '../terminal/collect-option.js';
 import type { Finish } from '../terminal/exit-codes.js';
-import { collectOption } from './standby-commands.js';
 import { addStep } from './steps.js';
 import { addTargetOptions } from './target-flags.js';
 

@@ -1,7 +1,7 @@
 /** Declares `pgkeeper run` and `run-pool`. Every flag of `run` is also an environment variable, as containers expect. */
 import { type Command, Option } from 'commander';
+import { collectOption } from '../terminal/collect-option.js';
 import type { Finish } from '../terminal/exit-codes.js';
-import { collectOption } from './standby-commands.js';
 
 export function addRun(program: Command, finish: Finish): void {
   program

@@ -1,9 +1,9 @@
 /** The commands that put pgkeeper on a host and take it off again, with their options. */
 import type { Command } from 'commander';
+import { collectOption } from '../terminal/collect-option.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { addRepositoryOptions } from './repository-flags.js';
 import { addRun, addRunPool, forwardedOption } from './run-command.js';
-import { collectOption } from './standby-commands.js';
 import { addTargetOptions, targetKeys } from './target-flags.js';
 
 const directoryHelp = "data directory, or Debian's /etc/postgresql/VERSION/NAME";

@@ -2,13 +2,9 @@
 
 import { type Command, Option } from 'commander';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
+import { collectOption } from '../terminal/collect-option.js';
 import { type Finish, wrongUsage } from '../terminal/exit-codes.js';
 import { addConnectionOptions } from './connection-flags.js';
-
-export const collectOption = (value: string, before: readonly string[] | undefined) => [
-  ...(before ?? []),
-  value,
-];
 
 /** Refuses --slot together with --no-slot. commander treats them as one option and would keep the last. */
 function slotOrNone(value: string | false, before: string | false | undefined): string | false {

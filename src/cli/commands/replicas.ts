@@ -5,6 +5,7 @@
 
 import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
+import { warnAfterRemoval } from '../../cluster/diagnosis/after-removal.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import {
@@ -13,7 +14,6 @@ import {
   type NodeOptions,
   otherKindHint,
   showNotices,
-  warnAfterRemoval,
   warnOfLeftSlots,
   warnOfMissingPermit,
 } from '../../cluster/requests/membership.js';

@@ -8,12 +8,8 @@ import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../term
 import { printJson, printStderr } from '../../terminal/output.js';
 import type { ConnectionOptions } from '../connection/connection-options.js';
 import type { Session } from '../connection/session.js';
-import { diagnose } from '../diagnosis/diagnose.js';
-import { warningText } from '../diagnosis/finding.js';
 import { missingPermitText } from '../diagnosis/prerequisites/worker-grace.js';
 import { leavingWarnings } from '../diagnosis/subjects/frozen-slots.js';
-import { twoNodes, twoStrictNodes } from '../diagnosis/subjects/quorum.js';
-import { commitsWait } from '../diagnosis/subjects/sync.js';
 import { type ClusterPoll, pollCluster } from '../polls/cluster-poll.js';
 import { tryLogicalPoll } from '../polls/logical-poll.js';
 import type { Waited } from './vote-wait.js';
@@ -48,16 +44,6 @@ export function showNotices(client: pg.Client): void {
     printStderr(code?.startsWith('01') ? `warning: ${message}` : message);
     if (hint !== undefined) printStderr(hint);
   });
-}
-
-/** The voter is already removed at this point, so a failed poll does not fail the command. */
-export async function warnAfterRemoval(session: Session): Promise<void> {
-  const cluster = await pollCluster(session).catch(() => null);
-  if (cluster === null) return;
-  const codes = [twoNodes, twoStrictNodes, commitsWait].map(({ code }) => code);
-  for (const found of diagnose({ cluster }).findings)
-    if (codes.includes(found.code)) printStderr(`warning: ${warningText(found)}`);
-  await warnOfMissingPermit(session, cluster);
 }
 
 /** Call it after a change of the voters. That is done, so a failed poll does not fail the command. */

@@ -29,10 +29,9 @@ import {
   type MasterPosition,
   masterPosition,
   oldestPendingSegment,
-  openGapAt,
   readPresence,
 } from '../../postgres/upkeep/archiver.js';
-import { isLastBackupOlder, requestBackup } from '../../postgres/upkeep/backups.js';
+import { isLastBackupOlder, openGapAt, requestBackup } from '../../postgres/upkeep/backups.js';
 import { archivePending, formatRanges } from '../../process/archive/archive-pending.js';
 import { pendingFiles } from '../../process/archive/pending-wal.js';
 import { pgBackRestCallOf } from '../../process/archive/pgbackrest-call.js';

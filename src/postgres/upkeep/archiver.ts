@@ -2,7 +2,6 @@
 import type pg from 'pg';
 import { type Lsn, parseLsn } from '../../core/formats/lsn.js';
 import { queryWithTimeout } from '../client/connect.js';
-import { msOf, readBackupHistory } from './backups.js';
 
 const timelineSql = `('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int`;
 
@@ -25,7 +24,7 @@ export const archiveFiguresSql = `${archiverStateSql} || (select jsonb_build_obj
   from pg_stat_archiver a,
     (select min(modification) as since from pg_ls_archive_statusdir() where name like '%.ready') w)`;
 
-async function rowOf<Row>(client: pg.Client, sql: string, timeoutMs: number): Promise<Row> {
+export async function rowOf<Row>(client: pg.Client, sql: string, timeoutMs: number): Promise<Row> {
   return (await queryWithTimeout(client, sql, [], timeoutMs)).rows[0] as Row;
 }
 
@@ -88,19 +87,6 @@ export async function localArchiver(client: pg.Client, timeoutMs: number): Promi
     from pg_stat_archiver`;
   const row = await rowOf<Omit<LocalArchiver, 'flushed'> & { flushed: string }>(client, sql, timeoutMs);
   return { ...row, flushed: parseLsn(row.flushed) };
-}
-
-/**
- * The time of the last report of a gap, from any node, or the start of the backup that is running because of it.
- * Null if a backup that began after the report has succeeded.
- */
-export async function openGapAt(client: pg.Client, timeoutMs: number): Promise<number | null> {
-  const sql = `select ${msOf('max(at)')} as at from pgkeeper.events where code = 'archive-gap' and at <= now()`;
-  const { at } = await rowOf<{ at: number | null }>(client, sql, timeoutMs);
-  if (at === null) return null;
-  // A registry of an older release has no table of backups.
-  const history = await readBackupHistory(client).catch(() => null);
-  return at > (history?.lastStartedAt ?? 0) ? Math.max(at, history?.runningSince ?? 0) : null;
 }
 
 /** Whether `node` streams from this server, and whether its worker has a session here. */

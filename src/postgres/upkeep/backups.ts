@@ -1,8 +1,10 @@
 /** Reads and writes pgkeeper.backups and its requests. Times are in milliseconds since 1970, by the workers' clocks. */
+
 import type pg from 'pg';
 import { withClient } from '../client/connect.js';
 import { queriesWithin, unavailable } from '../client/optional-objects.js';
 import { withoutLimits } from '../client/session-settings.js';
+import { rowOf } from './archiver.js';
 import { upkeepLimitsSql } from './housekeeping.js';
 import { timelineSettledSql } from './promotion-checkpoint.js';
 
@@ -190,4 +192,17 @@ async function write(client: pg.Client, sql: string, values: readonly unknown[])
   const query = queriesWithin(client, timeoutMs);
   await query(upkeepLimitsSql(timeoutMs), []);
   await query(sql, values);
+}
+
+/**
+ * The time of the last report of a gap, from any node, or the start of the backup that is running because of it.
+ * Null if a backup that began after the report has succeeded.
+ */
+export async function openGapAt(client: pg.Client, timeoutMs: number): Promise<number | null> {
+  const sql = `select ${msOf('max(at)')} as at from pgkeeper.events where code = 'archive-gap' and at <= now()`;
+  const { at } = await rowOf<{ at: number | null }>(client, sql, timeoutMs);
+  if (at === null) return null;
+  // A registry of an older release has no table of backups.
+  const history = await readBackupHistory(client).catch(() => null);
+  return at > (history?.lastStartedAt ?? 0) ? Math.max(at, history?.runningSince ?? 0) : null;
 }

@@ -1,12 +1,12 @@
 /** What `restore open` needs from the master: its timeline, and a commit after the target in the archive. */
+
 import type pg from 'pg';
 import { withSession } from '../../cluster/connection/session.js';
 import { pollUntil } from '../../poll-until.js';
-import { parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
+import { parseTarget } from '../../postgres/client/connect.js';
 import { readControlFile } from '../../process/control-file.js';
-import { findMaster, knownNodes } from '../../process/known-nodes.js';
-import { workerLogin } from '../../process/worker-login.js';
 import { maskedMessageOf } from '../../text/error-text.js';
+import { ask, masterConninfo } from '../backup/ask-master.js';
 import type { RestoreControl } from '../restore/backup-command.js';
 import type { CopyRequest } from './request.js';
 
@@ -23,8 +23,6 @@ export interface ArchiveSource {
   readonly beforeXidMs: number | null;
 }
 
-const answerTimeoutMs = 10_000;
-
 /** The pause puts the rounded time after every earlier commit. */
 const clockSql = 'select floor(extract(epoch from clock_timestamp()) * 1000)::float8 from pg_sleep(0.002)';
 
@@ -34,29 +32,6 @@ const tablespacesSql = `select array(select spcname::text from pg_tablespace whe
 const beforeXidSql = `select coalesce(extract(epoch from greatest(
     (select max(at) from pgkeeper.lag_samples where age(xmin) > age($1::xid)),
     (select max(ended_at) from pgkeeper.backups where age(xmin) > age($1::xid)))) * 1000, 0)::float8`;
-
-async function ask(client: pg.Client, sql: string, ...values: string[]): Promise<unknown> {
-  return Object.values((await queryWithTimeout(client, sql, values, answerTimeoutMs)).rows[0] ?? {})[0];
-}
-
-/** Also finds the master while this node's server is down. */
-export async function masterConninfo({
-  dataDirectory,
-  login,
-  nodeName,
-}: Pick<CopyRequest, 'dataDirectory' | 'login' | 'nodeName'>): Promise<string> {
-  return withSession(login ?? workerLogin(dataDirectory), async ({ client, conninfo }) => {
-    if ((await ask(client, 'select pg_is_in_recovery()')) === false) return conninfo;
-    const found = await ask(client, 'select conninfo from pgkeeper.node_info where is_master');
-    if (typeof found !== 'string') throw new Error('the registry has no master');
-    return found;
-  }).catch((error: unknown) =>
-    findMaster(knownNodes(dataDirectory), nodeName).then(
-      ({ conninfo }) => conninfo,
-      () => Promise.reject(error),
-    ),
-  );
-}
 
 /** A failure is only a warning, because the archive may already reach the target. */
 export async function archiveUpToNow(request: CopyRequest, control: RestoreControl): Promise<ArchiveSource> {

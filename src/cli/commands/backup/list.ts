@@ -15,7 +15,7 @@ import { adviceText, directCallFix, lostProtections } from '../../../process/arc
 import { readControlFile, readIdentity } from '../../../process/control-file.js';
 import { settingsOfServer } from '../../../process/start-configuration.js';
 import { workerLogin } from '../../../process/worker-login.js';
-import { masterConninfo } from '../../../setup/restore-copy/master.js';
+import { masterConninfo } from '../../../setup/backup/ask-master.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { formatBytes, print, printJson, printStderr, tableLines } from '../../../terminal/output.js';
 import { withProgress } from '../../../terminal/progress.js';

@@ -9,6 +9,7 @@ import { callSqlFunction } from '../../../cluster/connection/call.js';
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import type { Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
+import { warnAfterRemoval } from '../../../cluster/diagnosis/after-removal.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { refuseUnknownServer } from '../../../cluster/requests/known-version.js';
 import {
@@ -18,7 +19,6 @@ import {
   otherKindHint,
   showNotices,
   type VoterKind,
-  warnAfterRemoval,
   warnOfLeftSlots,
   warnOfMissingPermit,
 } from '../../../cluster/requests/membership.js';

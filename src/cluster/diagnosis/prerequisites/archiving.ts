@@ -1,8 +1,12 @@
 /** WAL that reaches the archive late or never, although PostgreSQL counts no failure. Pure. */
 
 import { type ServerFacts, settingOf } from '../../polls/server-facts.js';
-import { type Finding, faultAbout, finding } from '../finding.js';
-import { stallAdvice } from '../subjects/archive.js';
+import { type Advice, type Finding, faultAbout, finding } from '../finding.js';
+
+export const stallAdvice: Advice = {
+  text: 'has archived nothing for over a minute, so its WAL piles up',
+  fix: 'read its PostgreSQL log: archive_command may hang, or its program may be missing',
+};
 
 const longestLossSeconds = 300;
 /** It leaves a minute for the upload. Each timeout uses a whole segment, so a shorter one fills the disk sooner if the archive fails. */

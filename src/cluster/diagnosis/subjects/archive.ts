@@ -1,4 +1,5 @@
 /** A WAL archive that does not work. Pure. */
+
 import { hex8 } from '../../../core/formats/timeline-history.js';
 import type { ArchiveFigures } from '../../../core/model/server-figures.js';
 import type { ArchiveCause, ForeignTimeline } from '../../../postgres/reports/archive-report.js';
@@ -7,6 +8,7 @@ import { oneLine } from '../../../text/one-line.js';
 import { answeringNodes, type ClusterPoll, masterHealthOf } from '../../polls/cluster-poll.js';
 import type { Answered } from '../../polls/server-poll.js';
 import { type Advice, type Condition, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
+import { stallAdvice } from '../prerequisites/archiving.js';
 
 const failing = condition('archive-failing', 'warning', 'archive', 'none');
 /** PostgreSQL counts no failure for a command that hangs or is not found. `check` has its own finding. */
@@ -17,11 +19,6 @@ const discarded = condition('archive-discarded', 'warning', 'archive', 'none');
 const foreignTimeline = condition('archive-foreign-timeline', 'warning', 'archive', 'none');
 
 const maxDelaySeconds = 240;
-
-export const stallAdvice: Advice = {
-  text: 'has archived nothing for over a minute, so its WAL piles up',
-  fix: 'read its PostgreSQL log: archive_command may hang, or its program may be missing',
-};
 
 const correctFix = 'repair the archive, or correct archive_command with pgkeeper set';
 
