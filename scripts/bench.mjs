@@ -15,10 +15,10 @@ build();
 const programs = await Programs.prepare(
   ['mainPaths'],
   [
-    ...(runs(/\b(path|pooled)\b/) ? [{ name: 'integration/parallel/pool-rules' }] : []),
+    ...(runs(/\b(path|pooled)\b/) ? [{ name: 'integration/parallel/proxy/pool-rules' }] : []),
     ...(runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : []),
     ...(runs(/\b(restore|restoretest|archive|size|backup)\b/)
-      ? [{ name: 'integration/parallel/restore-test' }]
+      ? [{ name: 'integration/parallel/restore/restore-test' }]
       : []),
   ],
 );

@@ -38,7 +38,7 @@
 
 typedef char Part[1 + PART_LENGTH + 1];
 
-/* Every pool tracks these, and the parts.  src/proxy/pool-session.ts has the same list. */
+/* Every pool tracks these, and the parts.  src/proxy/files/pool-session.ts has the same list. */
 #define USUAL_NAMES \
 	"IntervalStyle,search_path,role,statement_timeout,lock_timeout,transaction_timeout," \
 	"idle_in_transaction_session_timeout,idle_session_timeout,default_transaction_isolation," \

@@ -6,7 +6,7 @@
  * The server sees every client of HAProxy at the proxy's address.  A line of
  * pg_hba.conf that trusts the nodes would so admit whoever reaches a proxy.
  * The commands refuse such a line, but anybody may edit the file.  So the
- * worker lists the proxies' addresses (src/proxy/address-list.ts), and a
+ * worker lists the proxies' addresses (src/proxy/files/address-list.ts), and a
  * login from there by such a line ends here.
  *
  *-------------------------------------------------------------------------

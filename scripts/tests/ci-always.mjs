@@ -15,7 +15,7 @@ export const alwaysInCi = [
     'integration/servers',
     `add-node-password assumptions clone-command commands-refused copy-inside copy-source
     former-master gate-build gate-neighbours gate-permit gate-subscription gate-watcher half-rewound
-    logical-stop master-again older-source poll pool-differential pooled-sessions private-server promotion-watch
+    logical-stop master-again older-source poll proxy/pool-differential proxy/pooled-sessions private-server promotion-watch
     registry-addresses registry-clone-name registry-concurrency registry-conninfo
     registry-locks registry-polling registry-promoted registry-replicas registry-rights
     registry-tables registry-upgrade registry-worker-warning registry-writers replacement resignation
@@ -27,6 +27,6 @@ export const alwaysInCi = [
 /** These also run on the newest version of PostgreSQL. */
 export const alwaysOnNewest = [
   // That version comes with the newest pgBackRest.
-  ...inFolder('integration/parallel', 'restore-damage'),
+  ...inFolder('integration/parallel', 'restore/damage'),
   ...inFolder('integration/servers', 'assumptions gate poll version-facts vote-sessions'),
 ];

@@ -40,8 +40,8 @@ const versionFiles = [
   'servers/join-access',
   'servers/master-again',
   'servers/poll',
-  'servers/pool-differential',
-  'servers/pooled-sessions',
+  'servers/proxy/pool-differential',
+  'servers/proxy/pooled-sessions',
   'servers/registry-conninfo',
   'servers/registry-defaults',
   'servers/registry-functions',
@@ -74,8 +74,8 @@ const alsoOn = {
   'servers/gate-subscription': newestMajor,
   'parallel/logical-slots': newestMajor,
   // That version comes with the newest pgBackRest.
-  'parallel/backup-s3': newestMajor,
-  'parallel/restore-damage': newestMajor,
+  'parallel/backup/s3': newestMajor,
+  'parallel/restore/damage': newestMajor,
   // The builtin collation provider, and subscriptions that pg_upgrade carries over.
   'parallel/upgrade-contents': 17,
   // pgBackRest does not support the newest version yet.
@@ -94,7 +94,7 @@ const limits = {
   ...Object.fromEntries(
     [
       'major-upgrade',
-      'restore-copy',
+      'restore/copy',
       'run-life',
       'starved-in-pause',
       'upgrade-by-copies',

@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { defaultName } from '../setup/host/default-name.js';
-import { defaultNode, defaultServer } from '../setup/host/host-servers.js';
+import { defaultName } from '../host/machine/default-name.js';
+import { defaultNode, defaultServer } from '../host/machine/host-servers.js';
 import { refuseImpliedForce } from './implied-force.js';
 
 interface GivenOptions {

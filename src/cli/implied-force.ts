@@ -2,12 +2,12 @@
 
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { isRunning, isStandby } from '../host/node/local-server.js';
 import { readControlHead } from '../process/control-file.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { resolveDataPath } from '../process/data-directory.js';
+import { readRestored } from '../restore/recovery/restore.js';
 import { isJoining } from '../setup/join/joining-mark.js';
-import { isRunning, isStandby } from '../setup/node/local-server.js';
-import { readRestored } from '../setup/restore/restore.js';
 import { shellWord } from '../terminal/command-advice.js';
 import { refused } from '../terminal/exit-codes.js';
 

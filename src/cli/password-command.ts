@@ -1,7 +1,7 @@
 /** Declares `pgkeeper password`: its arguments and options. See program.ts. */
 import { type Command, Option } from 'commander';
 import type { Finish } from '../terminal/exit-codes.js';
-import { addStep } from './steps.js';
+import { addStep } from '../terminal/steps.js';
 
 const steps = [
   ['show', 'Print the password with which the workers log in. "pgkeeper join" asks for it.'],

@@ -1,8 +1,8 @@
 /** Declares the commands for planned work: their names, arguments and options. See program.ts. */
 
 import { type Command, Option } from 'commander';
+import { addConnectionOptions } from '../cluster/connection/connection-flags.js';
 import type { Finish } from '../terminal/exit-codes.js';
-import { addConnectionOptions } from './connection-flags.js';
 
 export function addPlannedWork(program: Command, finish: Finish): void {
   const switchover = program

@@ -5,6 +5,9 @@
 
 import { resolve } from 'node:path';
 import { Command, Option, type OptionValues } from 'commander';
+import { addBackup } from '../backup/command.js';
+import { addCheck, addCheckForWorker } from '../check/command.js';
+import { addConnectionOptions, addWaitOptions } from '../cluster/connection/connection-flags.js';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
 import { useSecretFileOpener } from '../postgres/client/secret-files.js';
 import {
@@ -13,19 +16,16 @@ import {
   useRightsOfUsers,
   withRightsForName,
 } from '../process/files/user-rights.js';
+import { addProxyConfig } from '../proxy/command.js';
+import { addUri } from '../proxy/uri/command.js';
+import { addRestore } from '../restore/command.js';
 import type { Finish } from '../terminal/exit-codes.js';
 import { printStderr } from '../terminal/output.js';
 import { programVersion } from '../terminal/version.js';
-import { addBackup } from './backup-command.js';
-import { addCheck, addCheckForWorker } from './commands/check/command.js';
-import { addUri } from './commands/uri/command.js';
-import { addConnectionOptions, addWaitOptions } from './connection-flags.js';
 import { addCompletion, addHelp, addMan, addVersion, configureHelp } from './help.js';
 import { addPassword } from './password-command.js';
 import { addPlannedWork } from './planned-commands.js';
-import { addProxyConfig } from './proxy-command.js';
 import { addReplicas, addTakeOver } from './replica-commands.js';
-import { addRestore } from './restore-command.js';
 import { addSet } from './set-command.js';
 import { addInstallation, addNewNode } from './setup-commands.js';
 import { addClone, addRebuild, addRejoin } from './standby-commands.js';

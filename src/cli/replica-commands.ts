@@ -1,8 +1,8 @@
 /** Declares the commands for replicas: their names, arguments and options. See program.ts. */
 
 import type { Command } from 'commander';
+import { addConnectionOptions, addWaitOptions } from '../cluster/connection/connection-flags.js';
 import type { Finish } from '../terminal/exit-codes.js';
-import { addConnectionOptions, addWaitOptions } from './connection-flags.js';
 
 const upstreamHelp = 'the node or replica to stream from (default: the master)';
 

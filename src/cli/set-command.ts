@@ -1,8 +1,8 @@
 /** Declares `pgkeeper set` and `pgkeeper hba`: their arguments and options. See program.ts. */
 
 import type { Command } from 'commander';
+import { addConnectionOptions } from '../cluster/connection/connection-flags.js';
 import type { Finish } from '../terminal/exit-codes.js';
-import { addConnectionOptions } from './connection-flags.js';
 
 export function addSet(program: Command, finish: Finish): void {
   const set = program

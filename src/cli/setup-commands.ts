@@ -1,10 +1,10 @@
 /** The commands that put pgkeeper on a host and take it off again, with their options. */
 import type { Command } from 'commander';
+import { addRepositoryOptions } from '../backup/repository-flags.js';
+import { addTargetOptions, targetKeys } from '../restore/target-flags.js';
 import { collectOption } from '../terminal/collect-option.js';
 import type { Finish } from '../terminal/exit-codes.js';
-import { addRepositoryOptions } from './repository-flags.js';
 import { addRun, addRunPool, forwardedOption } from './run-command.js';
-import { addTargetOptions, targetKeys } from './target-flags.js';
 
 const directoryHelp = "data directory, or Debian's /etc/postgresql/VERSION/NAME";
 
@@ -119,7 +119,7 @@ function addInit(program: Command, finish: Finish): void {
       return finish(await runInitFromPatroni(options));
     }
     if (restoreFlags.some((name) => name in options)) {
-      const { runInitFromBackup } = await import('../setup/restore/init-from-backup.js');
+      const { runInitFromBackup } = await import('../restore/recovery/init-from-backup.js');
       return finish(await runInitFromBackup(options));
     }
     const { runInit } = await import('../setup/init/init.js');

@@ -1,10 +1,10 @@
 /** The commands that make a server a standby, with their options. */
 
 import { type Command, Option } from 'commander';
+import { addConnectionOptions } from '../cluster/connection/connection-flags.js';
 import { addSettingsOptions, loadRequestOf } from '../cluster/connection/settings-options.js';
 import { collectOption } from '../terminal/collect-option.js';
 import { type Finish, wrongUsage } from '../terminal/exit-codes.js';
-import { addConnectionOptions } from './connection-flags.js';
 
 /** Refuses --slot together with --no-slot. commander treats them as one option and would keep the last. */
 function slotOrNone(value: string | false, before: string | false | undefined): string | false {

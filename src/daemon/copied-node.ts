@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { describeTarget } from '../cluster/connection/session.js';
 import { conninfoOfCopy, isMarkedAsCopy } from '../core/detection/following.js';
+import type { Next } from '../jobs/scheduler.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { wholeConninfo } from '../postgres/client/node-address.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
@@ -14,7 +15,6 @@ import { endWalReceiver } from '../process/terminate.js';
 import type { Settings } from '../settings/settings.js';
 import { type CommandFailure, refused } from '../terminal/exit-codes.js';
 import { maskedMessageOf } from '../text/error-text.js';
-import type { Next } from './jobs/scheduler.js';
 
 const timeoutMs = 2000;
 const options = { applicationName: 'pgkeeper settings', connectTimeoutMs: timeoutMs };

@@ -3,27 +3,27 @@
  * guard, the disk probe and role_command have their own timers, so that a fault of the scheduler cannot affect them.
  */
 
+import { backupPayload } from '../backup/sql/backups.js';
+import { checkEveryMs, checkSoonMs } from '../check/check-watch.js';
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import type { RoleRequest } from '../http/route.js';
+import type { Job, Next } from '../jobs/scheduler.js';
+import type { Situation } from '../jobs/situation.js';
 import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
-import { backupPayload } from '../postgres/upkeep/backups.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 import { staleNotice } from '../postgres/voting/stale-notice.js';
 import { collectGarbage } from '../process/collect-garbage.js';
+import { endFormerSessions } from '../proxy/jobs/former-sessions.js';
+import { lostClientsEveryMs } from '../proxy/jobs/lost-clients.js';
+import { proxyUpdatesEveryMs } from '../proxy/jobs/proxy-updates.js';
+import { proxyWatchMs } from '../proxy/jobs/proxy-watch.js';
 import { lookForOriginal } from './copied-node.js';
 import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
-import { checkEveryMs, checkSoonMs } from './jobs/findings/check-watch.js';
 import { httpTokenEveryMs } from './jobs/http-token.js';
 import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
-import { lostClientsEveryMs } from './jobs/lost-clients.js';
-import { endFormerSessions } from './jobs/managed-proxies/former-sessions.js';
-import { proxyUpdatesEveryMs } from './jobs/managed-proxies/proxy-updates.js';
 import { ownFilesEveryMs } from './jobs/own-files.js';
-import { proxyWatchMs } from './jobs/proxy-watch.js';
-import type { Job, Next } from './jobs/scheduler.js';
-import type { Situation } from './jobs/situation.js';
 
 const upkeepMs = 10_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */

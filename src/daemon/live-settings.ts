@@ -1,10 +1,10 @@
 /** The settings of a running worker, and their reload. */
 import type { CoreSettings } from '../core/model/types.js';
+import type { Warnings } from '../jobs/warnings.js';
 import type { Logger } from '../logging.js';
 import { type Heard, type LoadedSettings, type LoadRequest, loadSettings } from '../settings/load.js';
 import { coreSettingsOf, type SettingName, type Settings } from '../settings/settings.js';
 import { describeSource } from '../settings/sources.js';
-import type { Warnings } from './jobs/warnings.js';
 import { KeptSettings } from './kept-settings.js';
 import { shownSettings } from './shown-settings.js';
 

@@ -2,8 +2,8 @@
 
 import type { NodeView } from '../core/node-view.js';
 import type { Watcher } from '../ports.js';
+import { MasterAskers } from '../proxy/jobs/master-askers.js';
 import type { Settings } from '../settings/settings.js';
-import { MasterAskers } from './http/master-askers.js';
 
 /** A search reads every process of the host. */
 const searchEveryMs = 1000;

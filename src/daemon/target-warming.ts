@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
 import { nearBytes } from '../core/switchover/switchover-checks.js';
+import type { Situation } from '../jobs/situation.js';
 import type { Emit, Warming } from '../ports.js';
 import { queryWithTimeout, withClient } from '../postgres/client/connect.js';
 import { isWorkerSql } from '../postgres/client/worker-role.js';
@@ -12,7 +13,6 @@ import { type WarmingProgress, warmCache } from '../postgres/upkeep/warm-cache.j
 import { formatBytes } from '../text/bytes.js';
 import { formatDuration } from '../text/duration.js';
 import { maskedMessageOf } from '../text/error-text.js';
-import type { Situation } from './jobs/situation.js';
 
 const readers = 4;
 const watchMs = 100;

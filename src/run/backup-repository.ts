@@ -4,12 +4,12 @@
  */
 
 import { dirname } from 'node:path';
+import type { SettingValues } from '../host/machine/options.js';
 import { misreadVariable } from '../process/archive/passphrase.js';
 import { pgBackRestCallOf } from '../process/archive/pgbackrest-call.js';
 import { parseJson } from '../process/archive/repository.js';
 import { causeOf } from '../process/backup-output.js';
 import { runShell } from '../process/run-command.js';
-import type { SettingValues } from '../setup/host/options.js';
 import { oneLine } from '../text/one-line.js';
 import { parseBoolean } from '../text/setting-values.js';
 

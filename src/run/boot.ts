@@ -3,6 +3,7 @@
 import { chmodSync, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { holdNames } from '../core/model/types.js';
+import { directoryAt, isRunning, isStandby } from '../host/node/local-server.js';
 import { writeArchiveDefault } from '../process/archive/archive-access.js';
 import { bareControl } from '../process/bare-control.js';
 import { changeConfiguration } from '../process/configuration-change.js';
@@ -17,7 +18,6 @@ import { standbyLimits } from '../process/standby-limits.js';
 import { configuredSettings, lastBinDirectory, writeFirstOptions } from '../process/start-configuration.js';
 import { isMarkedStopped } from '../process/stop-mark.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
-import { directoryAt, isRunning, isStandby } from '../setup/node/local-server.js';
 import { maskedMessageOf } from '../text/error-text.js';
 import type { Run } from './context.js';
 import {

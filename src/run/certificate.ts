@@ -1,6 +1,7 @@
 /** Reloads the server when its TLS files have changed. PostgreSQL would serve the old certificate until it expires. */
 
 import { join, resolve } from 'node:path';
+import { isRunning } from '../host/node/local-server.js';
 import { resolveKeywords } from '../postgres/client/connection-parameters.js';
 import { findDataDirectory } from '../process/data-directory.js';
 import { readDataMajor } from '../process/data-version.js';
@@ -11,7 +12,6 @@ import { isOn } from '../settings/cluster/needs.js';
 import { testStart } from '../settings/cluster/test-start.js';
 import { handshakeFailure } from '../settings/cluster/tls-handshake.js';
 import { valuesWith } from '../setup/init/validate.js';
-import { isRunning } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
 import { lastingConninfo } from './peer-verification.js';
 import type { PeriodicTask } from './tasks.js';

@@ -2,11 +2,11 @@
 
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { fileText } from '../host/machine/marked-block.js';
+import { ownerFor } from '../host/machine/owner.js';
+import { isRunning } from '../host/node/local-server.js';
 import { reloadBySignal } from '../process/reload.js';
 import { findWorkersBlock } from '../settings/hba/shared-block.js';
-import { fileText } from '../setup/host/marked-block.js';
-import { ownerFor } from '../setup/host/owner.js';
-import { isRunning } from '../setup/node/local-server.js';
 import { raisedLimits } from './boot.js';
 import type { Run } from './context.js';
 import {

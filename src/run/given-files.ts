@@ -2,6 +2,10 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { addressOfHost, isOwnAddress } from '../host/machine/address.js';
+import { fileText } from '../host/machine/marked-block.js';
+import type { SettingValues } from '../host/machine/options.js';
+import { refuseBadSettings } from '../host/machine/server-settings.js';
 import type { Logger } from '../logging.js';
 import { readConfigurationFile } from '../process/configuration-file.js';
 import { namesOwnCertificate } from '../process/server-certificate.js';
@@ -10,10 +14,6 @@ import { isOn } from '../settings/cluster/needs.js';
 import { testLoad } from '../settings/hba/test-load.js';
 import { givenTextProblems, maxRuleBytes } from '../settings/hba/text-problems.js';
 import { parseSetting, settingsTable } from '../settings/settings.js';
-import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
-import { fileText } from '../setup/host/marked-block.js';
-import type { SettingValues } from '../setup/host/options.js';
-import { refuseBadSettings } from '../setup/host/server-settings.js';
 import { refuseHarmfulValues, startProblems } from '../setup/init/validate.js';
 import { exitCodes, wrongUsage } from '../terminal/exit-codes.js';
 import { refusal } from '../terminal/refusals.js';

@@ -6,9 +6,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readdirSync, readlinkSync } from 'node:fs';
 import { Socket } from 'node:net';
+import { isRoot, type ServerOwner } from '../host/machine/owner.js';
 import { readFileOrEmpty } from '../process/read-file-or-empty.js';
 import { markOf } from '../process/single-worker.js';
-import { isRoot, type ServerOwner } from '../setup/host/owner.js';
 
 const title = 'pgkeeper-volume-lock';
 

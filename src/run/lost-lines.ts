@@ -2,13 +2,13 @@
 
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { editFile, fileText, withBlock } from '../host/machine/marked-block.js';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine } from '../process/configuration-file.js';
 import { findDataDirectory } from '../process/data-directory.js';
 import { runSettingsName } from '../process/platform.js';
 import { includeLine, isIncludeLine, setFileOf } from '../settings/cluster/set-file.js';
 import { lossIn } from '../settings/lost-lines/on-host.js';
-import { editFile, fileText, withBlock } from '../setup/host/marked-block.js';
 
 /** Returns a line for the log, or null. A single line that an operator has removed stays removed. */
 export function restoreLostLines(dataDirectory: string): string | null {

@@ -3,13 +3,13 @@
 import { hostname } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { isLoopback } from '../core/formats/conninfo-rules.js';
+import { checkedNetwork } from '../host/machine/address.js';
+import { nodeRequestOf, type SettingValues, type SetupOptions } from '../host/machine/options.js';
 import { readUnfinished } from '../process/copy/unfinished-data.js';
 import { findDataDirectory } from '../process/data-directory.js';
+import { parseTargetTime } from '../restore/recovery/target-time.js';
 import { type ListenAddress, parseListenAddress } from '../settings/http.js';
 import { nodeNameIn } from '../settings/lost-lines/on-host.js';
-import { checkedNetwork } from '../setup/host/address.js';
-import { nodeRequestOf, type SettingValues, type SetupOptions } from '../setup/host/options.js';
-import { parseTargetTime } from '../setup/restore/target-time.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { lastingPasswordInFile } from '../terminal/given-password.js';
 import { parseDuration } from '../text/duration.js';

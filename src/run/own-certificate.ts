@@ -2,6 +2,8 @@
 
 import { chmodSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { SettingValues } from '../host/machine/options.js';
+import { isRunning, isStandby } from '../host/node/local-server.js';
 import { withClient } from '../postgres/client/connect.js';
 import { installAuthority, readTlsFacts } from '../postgres/upkeep/authority.js';
 import { newAuthority } from '../process/certificates.js';
@@ -16,8 +18,6 @@ import {
 import { configuredSettings } from '../process/start-configuration.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
 import { workerLogin } from '../process/worker-login.js';
-import type { SettingValues } from '../setup/host/options.js';
-import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { parseBoolean } from '../text/setting-values.js';
 import { accessOf } from './access.js';
 import type { Run } from './context.js';

@@ -1,7 +1,7 @@
 /** The value of --peers, and this node's entry in it. */
 import { isIP } from 'node:net';
+import { addressOfHost, isOwnAddress } from '../host/machine/address.js';
 import { isCertifiable } from '../process/certificates.js';
-import { addressOfHost, isOwnAddress } from '../setup/host/address.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { checkHost } from '../terminal/host-option.js';
 

@@ -4,6 +4,15 @@
  */
 import { existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { editFile, fileText, findBlock, withBlock, withoutBlock } from '../host/machine/marked-block.js';
+import type { SettingValues } from '../host/machine/options.js';
+import {
+  refuseBadSettings,
+  removeFromAutoConf,
+  settingsInBlock,
+  writeSettings,
+} from '../host/machine/server-settings.js';
+import { planGate } from '../host/node/gate-setting.js';
 import { settingLine } from '../process/configuration-change.js';
 import { parseLine, readConfigurationFile } from '../process/configuration-file.js';
 import { listTablespaces } from '../process/copy/outside-paths.js';
@@ -12,16 +21,7 @@ import { preloadSetting } from '../process/gate-library.js';
 import { runSettingsName } from '../process/platform.js';
 import { configuredSettings } from '../process/start-configuration.js';
 import { testLoad } from '../settings/hba/test-load.js';
-import { editFile, fileText, findBlock, withBlock, withoutBlock } from '../setup/host/marked-block.js';
-import type { SettingValues } from '../setup/host/options.js';
-import {
-  refuseBadSettings,
-  removeFromAutoConf,
-  settingsInBlock,
-  writeSettings,
-} from '../setup/host/server-settings.js';
 import { refuseHarmfulValues } from '../setup/init/validate.js';
-import { planGate } from '../setup/node/gate-setting.js';
 import { wrongUsage } from '../terminal/exit-codes.js';
 import { messageOf } from '../text/error-text.js';
 import { type Programs, withInclude } from './node-files.js';

@@ -1,15 +1,15 @@
 /** Gives a cluster the SQL objects and grants of this release, when this node is master. Older workers can use them. */
 import type { Session } from '../cluster/connection/session.js';
 import { serverMajorSql, since } from '../core/formats/postgres-versions.js';
+import { ownerFor } from '../host/machine/owner.js';
+import { workerRole } from '../host/machine/password.js';
+import { migrationAs } from '../host/machine/superuser.js';
+import { isRunning, isStandby } from '../host/node/local-server.js';
 import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { grantsFor } from '../postgres/registry/grants.js';
 import { migrateUp } from '../postgres/registry/migrations.js';
 import { compareMinor, installedSchema } from '../postgres/registry/schema-version.js';
 import { isUpgrading } from '../process/upgrade-journal.js';
-import { ownerFor } from '../setup/host/owner.js';
-import { workerRole } from '../setup/host/password.js';
-import { migrationAs } from '../setup/host/superuser.js';
-import { isRunning, isStandby } from '../setup/node/local-server.js';
 import { programVersion } from '../terminal/version.js';
 import type { Run } from './context.js';
 import { asSuperuser } from './superuser.js';

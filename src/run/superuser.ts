@@ -4,13 +4,13 @@
  */
 import { join } from 'node:path';
 import { ConnectionFailure, type Session, withSession } from '../cluster/connection/session.js';
+import { editFile } from '../host/machine/marked-block.js';
+import { ownerFor, type ServerOwner } from '../host/machine/owner.js';
+import { withSuperuser } from '../host/machine/superuser.js';
+import { directoryAt, isRunning } from '../host/node/local-server.js';
 import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { reloadBySignal } from '../process/reload.js';
 import { workerLogin } from '../process/worker-login.js';
-import { editFile } from '../setup/host/marked-block.js';
-import { ownerFor, type ServerOwner } from '../setup/host/owner.js';
-import { withSuperuser } from '../setup/host/superuser.js';
-import { directoryAt, isRunning } from '../setup/node/local-server.js';
 
 const map = 'pgkeeper_run_superuser';
 const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;

@@ -2,9 +2,9 @@
 import { withSession } from '../cluster/connection/session.js';
 import { onMaster } from '../cluster/polls/on-master.js';
 import { setZone } from '../cluster/requests/zones.js';
+import { isRunning } from '../host/node/local-server.js';
 import { queryRows } from '../postgres/registry/cluster-settings.js';
 import { workerLogin } from '../process/worker-login.js';
-import { isRunning } from '../setup/node/local-server.js';
 import type { Run } from './context.js';
 import type { PeriodicTask } from './tasks.js';
 

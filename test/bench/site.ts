@@ -1,8 +1,8 @@
 /** Creates the clusters of one benchmark case, and removes them afterwards. */
 
+import { replicationLimits } from '../../src/host/machine/server-settings.js';
 import { shortRetryInterval } from '../../src/postgres/voting/observation.js';
 import type { PostgresInstallation } from '../../src/process/find-postgres.js';
-import { replicationLimits } from '../../src/setup/host/server-settings.js';
 import { type ClusterOptions, makeServers, TestCluster } from '../../src/testbed/cluster.js';
 import { until } from '../../src/testbed/until.js';
 import { createWritesTable, Writer } from '../../src/testbed/writer.js';

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { recommendedLines } from '../../src/backup/setup/own-options.js';
 import { withSession } from '../../src/cluster/connection/session.js';
 import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
-import { recommendedLines } from '../../src/setup/backup/own-options.js';
 import { until } from '../../src/testbed/until.js';
 import { etc, fileOf, startWorker, write } from '../support/backup-hosts.js';
 import type { Outcome } from '../support/command-line.js';

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { defaultRetention } from '../../src/setup/backup/config-text.js';
+import { defaultRetention } from '../../src/backup/setup/config-text.js';
 import { until } from '../../src/testbed/until.js';
 import { LoopbackCluster, succeeds } from './loopback-cluster.js';
 import { PgBackRest } from './pgbackrest.js';

@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { statusOf } from '../../src/cluster/diagnosis/status.js';
 import { pollCluster } from '../../src/cluster/polls/cluster-poll.js';
+import { statusOf } from '../../src/diagnosis/status.js';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { type ClusterOptions, keeperRole, TestCluster, type TestNode } from '../../src/testbed/cluster.js';
 import type { TestServer } from '../../src/testbed/server.js';

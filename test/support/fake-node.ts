@@ -6,7 +6,7 @@ import { HeldChecks } from '../../src/http/held-checks.js';
 import { type Listener, type ListenerOptions, listen } from '../../src/http/listener.js';
 import { roleChecks } from '../../src/http/role-checks.js';
 import type { NodeSource, RoleRequest, Route } from '../../src/http/route.js';
-import type { ProxyNode } from '../../src/proxy/haproxy-cfg.js';
+import type { ProxyNode } from '../../src/proxy/files/haproxy-cfg.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { keeperOf, stepAt } from './node-views.js';
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { recommendedLines } from '../../src/backup/setup/own-options.js';
+import { firstRelease } from '../../src/backup/setup/pgbackrest.js';
 import { runShell } from '../../src/process/run-command.js';
-import { recommendedLines } from '../../src/setup/backup/own-options.js';
-import { firstRelease } from '../../src/setup/backup/pgbackrest.js';
 import { freshFolder } from '../../src/testbed/owned-folder.js';
 import { installation } from './setup-host.js';
 

@@ -6,7 +6,7 @@ import { rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
 import { findPostgres } from '../../src/process/find-postgres.js';
-import { connectQuery, trackedParameters } from '../../src/proxy/pool-session.js';
+import { connectQuery, trackedParameters } from '../../src/proxy/files/pool-session.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { TestServer } from '../../src/testbed/server.js';

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
-import { type HaproxyPlan, haproxyCfg } from '../../src/proxy/haproxy-cfg.js';
+import { type HaproxyPlan, haproxyCfg } from '../../src/proxy/files/haproxy-cfg.js';
 import { makeTestFolder } from '../../src/testbed/cluster.js';
 import { freePort } from '../../src/testbed/free-port.js';
 import { until } from '../../src/testbed/until.js';

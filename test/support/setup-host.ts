@@ -17,6 +17,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { withKeywords } from '../../src/core/formats/conninfo.js';
+import { ownerFor } from '../../src/host/machine/owner.js';
 import { openClient } from '../../src/postgres/client/connect.js';
 import { withRightsOfAsync } from '../../src/process/change-user.js';
 import { localConninfo, readDataDirectory } from '../../src/process/data-directory.js';
@@ -26,7 +27,6 @@ import { endAllProcesses } from '../../src/process/kill.js';
 import { readFileOrEmpty } from '../../src/process/read-file-or-empty.js';
 import { runProgram } from '../../src/process/run-command.js';
 import { removeStaleLocks } from '../../src/process/start-traces.js';
-import { ownerFor } from '../../src/setup/host/owner.js';
 import { environment, type Outcome, program, shortUpkeep } from './command-line.js';
 import { gateOptions } from './default-gate.js';
 import { guardsIn, killGuardsIn } from './guards.js';

@@ -4,14 +4,14 @@
  */
 
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
-import type { Diagnosis } from '../../cluster/diagnosis/diagnose.js';
-import { diagnose, findingsFor } from '../../cluster/diagnosis/diagnose.js';
 import { type Advice, type WithMendKey, warningText, withMendKey } from '../../cluster/diagnosis/finding.js';
 import type { Forecast } from '../../cluster/diagnosis/forecast/forecast.js';
 import { outageLines } from '../../cluster/diagnosis/forecast/outage.js';
 import { pollFollowing } from '../../cluster/polls/following-probe.js';
 import { pollMoveFacts } from '../../cluster/polls/move-facts.js';
 import { pollFromAnywhere, printNotes } from '../../cluster/polls/server-down.js';
+import type { Diagnosis } from '../../diagnosis/diagnose.js';
+import { diagnose, findingsFor } from '../../diagnosis/diagnose.js';
 import { CommandFailure, type ExitCode, exitCodes } from '../../terminal/exit-codes.js';
 import { print, printJson } from '../../terminal/output.js';
 import { wrapped } from '../../terminal/wrapped.js';

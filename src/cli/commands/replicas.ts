@@ -5,7 +5,6 @@
 
 import { callSqlFunction } from '../../cluster/connection/call.js';
 import { type ConnectionOptions, conninfoOf } from '../../cluster/connection/connection-options.js';
-import { warnAfterRemoval } from '../../cluster/diagnosis/after-removal.js';
 import { onMaster } from '../../cluster/polls/on-master.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import {
@@ -18,6 +17,7 @@ import {
   warnOfMissingPermit,
 } from '../../cluster/requests/membership.js';
 import { waitForVote } from '../../cluster/requests/vote-wait.js';
+import { warnAfterRemoval } from '../../diagnosis/after-removal.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';

@@ -1,8 +1,8 @@
 /** The HTTP paths that read from servers, and /config. Requests for the same path share one read. */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { statusOf } from '../../cluster/diagnosis/status.js';
 import type { ClusterPoll } from '../../cluster/polls/cluster-poll.js';
+import { statusOf } from '../../diagnosis/status.js';
 import { patroniConfig, patroniNode } from '../../http/patroni-node.js';
 import {
   type Answer,

@@ -1,13 +1,13 @@
 /** The cluster in the shape of Patroni's `GET /cluster`. Pure. */
 
 import type { ClusterStatus, ReplicaStatus } from '../../cluster/diagnosis/cluster-status.js';
-import { statusOf } from '../../cluster/diagnosis/status.js';
 import { answered, type ClusterPoll, type NodePoll } from '../../cluster/polls/cluster-poll.js';
+import { listenerUrlOf } from '../../cluster/polls/listener-url.js';
 import type { Answered } from '../../cluster/polls/server-poll.js';
 import { addressOf } from '../../core/detection/suspicion.js';
 import { formatLsn } from '../../core/formats/lsn.js';
+import { statusOf } from '../../diagnosis/status.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
-import { listenerUrlOf } from './listener-url.js';
 
 const unknown = 'unknown';
 

@@ -6,6 +6,7 @@ import type pg from 'pg';
 import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
@@ -24,7 +25,6 @@ import { type GivenChange, readGivenChanges, writeGivenChanges } from '../../pro
 import { runningPostmaster } from '../../process/postmaster.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { parseState } from '../../text/worker-state.js';
-import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 /** An address that could not be verified for this long is dropped. A server may turn up there much later. */

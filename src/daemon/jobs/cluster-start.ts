@@ -1,9 +1,10 @@
 /** Ends the pause that `pgkeeper stop` or an aborted upgrade began, once this node is master again. */
+
+import type { Next } from '../../jobs/scheduler.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import type { Disk } from '../../process/disk/disk.js';
 import { forgetStart, readStarting } from '../../process/stop-mark.js';
 import type { WorkerState } from '../../text/worker-state.js';
-import type { Next } from './scheduler.js';
 
 const login = { applicationName: 'pgkeeper start', connectTimeoutMs: 2000 };
 const resumeTimeoutMs = 10_000;

@@ -6,12 +6,15 @@
 
 import { lstat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { diagnose } from '../../cluster/diagnosis/diagnose.js';
-import { publishedDiagnosis, troublesWithVerdict } from '../../cluster/diagnosis/published.js';
 import { type ClusterPoll, pollCluster } from '../../cluster/polls/cluster-poll.js';
 import { noWork, readRunningWork } from '../../cluster/polls/running-work.js';
 import type { ClusterDigest } from '../../core/cluster-digest.js';
 import type { ReasonCode } from '../../core/model/reasons.js';
+import { diagnose } from '../../diagnosis/diagnose.js';
+import { publishedDiagnosis, troublesWithVerdict } from '../../diagnosis/published.js';
+import type { Next, Scheduler } from '../../jobs/scheduler.js';
+import type { SharedSession } from '../../jobs/shared-session.js';
+import type { Situation } from '../../jobs/situation.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import {
@@ -27,9 +30,6 @@ import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { Worker } from '../../worker/worker.js';
 import type { FindingWatch } from './findings/finding-watch.js';
-import type { Next, Scheduler } from './scheduler.js';
-import type { SharedSession } from './shared-session.js';
-import type { Situation } from './situation.js';
 
 const timeoutMs = 3000;
 const copyEveryMs = 4000;

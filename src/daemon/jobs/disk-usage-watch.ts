@@ -12,6 +12,7 @@ import {
   shortageOf,
   withSample,
 } from '../../core/disk-shortage.js';
+import type { WithSession } from '../../jobs/scheduler.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import type { DiskPlace, DiskUser, LowDisk } from '../../postgres/reports/low-disk.js';
 import { pollWal } from '../../postgres/upkeep/wal-space.js';
@@ -24,7 +25,6 @@ import {
   sizesOf,
   usersOf,
 } from '../../process/disk/disk-places.js';
-import type { WithSession } from './scheduler.js';
 
 const timeoutMs = 3000;
 /** How often the folders are looked up, the repositories sampled, and the figures of a short disk renewed. */

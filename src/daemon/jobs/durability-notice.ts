@@ -1,9 +1,9 @@
 /** Keeps the session that shows sync_mode and max_failover_lag (postgres/reports/durability-notice.ts). */
 import type pg from 'pg';
+import type { Next } from '../../jobs/scheduler.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { type Durability, formatDurabilityNotice } from '../../postgres/reports/durability-notice.js';
-import type { Next } from './scheduler.js';
 
 const timeoutMs = 3000;
 

@@ -6,6 +6,7 @@
 
 import { join } from 'node:path';
 import type pg from 'pg';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import {
   reloadIfLoadedSince,
@@ -16,7 +17,7 @@ import { canReadHba, readHbaServer, readStoredRules, type StoredRules } from '..
 import type { DataDirectory } from '../../process/data-directory.js';
 import type { Disk } from '../../process/disk/disk.js';
 import { textOfBytes } from '../../process/raw-text.js';
-import { withLending } from '../../proxy/new-lending.js';
+import { withLending } from '../../proxy/files/new-lending.js';
 import { parseReport } from '../../settings/cluster/report.js';
 import { readFileIfExists } from '../../settings/cluster/set-file.js';
 import { findPostgresProgram } from '../../settings/cluster/validate.js';
@@ -26,7 +27,6 @@ import { blockTextOf, withSharedBlock } from '../../settings/hba/shared-block.js
 import { type HbaNode, refusedVerdict, validateRules } from '../../settings/hba/validate.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
-import type { Warnings } from './warnings.js';
 
 /** How soon rules that failed are tried again, and how soon a missing table is looked for again. */
 const retryMs = 10_000;

@@ -1,10 +1,10 @@
 /** Watches the local server's program and systemd unit, and shows what it finds to commands and metrics. */
 import { readlinkSync } from 'node:fs';
+import type { Warnings } from '../../jobs/warnings.js';
 import { formatHostNotice, type HostCondition, hostConditions } from '../../postgres/reports/host-notices.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import type { ServerUnit } from '../../process/systemd/server-unit.js';
-import type { Warnings } from './warnings.js';
 
 const warningTexts: Readonly<Partial<Record<HostCondition, string>>> = {
   replaced:

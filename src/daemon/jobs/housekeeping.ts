@@ -4,6 +4,9 @@
  */
 
 import type pg from 'pg';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Situation } from '../../jobs/situation.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { expireRebuilds } from '../../postgres/registry/rebuilds.js';
 import {
@@ -19,9 +22,6 @@ import { learnLogFile } from '../../process/log-file.js';
 import { coreSettingsOf, type Settings } from '../../settings/settings.js';
 import { programVersion } from '../../terminal/version.js';
 import { messageOf } from '../../text/error-text.js';
-import type { Next } from './scheduler.js';
-import type { Situation } from './situation.js';
-import type { Warnings } from './warnings.js';
 
 /** The pause after a deletion of old events that found less than a full batch. */
 const retentionPauseMs = 600_000;

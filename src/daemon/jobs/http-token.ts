@@ -5,14 +5,14 @@
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { newToken, parseToken, tokenFileName } from '../../http/token.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Situation } from '../../jobs/situation.js';
 import type { Logger } from '../../logging.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { hasCode } from '../../process/files/access.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import type { Settings } from '../../settings/settings.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import type { Next } from './scheduler.js';
-import type { Situation } from './situation.js';
 
 export const httpTokenEveryMs = 30_000;
 const timeoutMs = 3000;

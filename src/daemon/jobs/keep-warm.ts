@@ -1,14 +1,14 @@
 /** With keep_warm, a standby that may become master reads regularly what the master has in its buffers. */
 import { priorityOf } from '../../core/model/plan.js';
 import type { Registry } from '../../core/model/types.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Situation } from '../../jobs/situation.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { warmCache } from '../../postgres/upkeep/warm-cache.js';
 import type { Settings } from '../../settings/settings.js';
 import { formatBytes } from '../../text/bytes.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import type { Next } from './scheduler.js';
-import type { Situation } from './situation.js';
-import type { Warnings } from './warnings.js';
 
 const roundTimeoutMs = 300_000;
 const shortestRestMs = 30_000;

@@ -1,10 +1,10 @@
 /** The master's worker samples the standbys' lag, and deletes old samples. */
 import type pg from 'pg';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { maintainLagHistory } from '../../postgres/upkeep/lag-history.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
-import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 

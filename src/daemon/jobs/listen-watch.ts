@@ -9,6 +9,8 @@ import { type ClusterPoll, masterHealthOf, pollCluster } from '../../cluster/pol
 import { stepProblem } from '../../cluster/requests/restart/step-problem.js';
 import { isInMaintenance, pauseOf } from '../../core/model/plan.js';
 import type { NodeView } from '../../core/node-view.js';
+import type { Situation } from '../../jobs/situation.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { parseTarget, queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
@@ -23,8 +25,6 @@ import {
 import { settingsOfServer } from '../../process/start-configuration.js';
 import type { StartFault } from '../../settings/cluster/start-fault.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import type { Situation } from './situation.js';
-import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 const trialTimeoutMs = 10_000;

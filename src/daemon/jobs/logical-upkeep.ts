@@ -25,6 +25,8 @@ import {
   type LogicalSlot,
   persistentSlots,
 } from '../../core/replication/logical-slots.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { wholeConninfo } from '../../postgres/client/node-address.js';
@@ -42,8 +44,6 @@ import { SlotCopy } from '../../postgres/upkeep/slot-copy.js';
 import { endSlotSyncWorker } from '../../process/terminate.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
-import type { Next } from './scheduler.js';
-import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 

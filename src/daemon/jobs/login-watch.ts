@@ -12,6 +12,7 @@ import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
 import type { LoginFigures } from '../../http/metrics/login-metrics.js';
+import type { Next } from '../../jobs/scheduler.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import {
   dayMs,
@@ -43,7 +44,6 @@ import { parseState } from '../../text/worker-state.js';
 import { type Attempt, type Login, LoginProbe, serversFor } from './login-probe.js';
 import { mayBeStrengthened, protectLogins } from './login-protection.js';
 import { unfitVoters } from './readiness/unfit-voters.js';
-import type { Next } from './scheduler.js';
 
 const everyMs = 60_000;
 /** The delay after the start and after a reload. It keeps the trial out of the way of a change of master. */

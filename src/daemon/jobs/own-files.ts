@@ -6,6 +6,8 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type pg from 'pg';
+import type { Next, WithSession } from '../../jobs/scheduler.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { readConfigurationFile } from '../../process/configuration-file.js';
@@ -22,8 +24,6 @@ import { lostLinesOf, readServerLines, type ServerLines } from '../../settings/l
 import { formatRecord, isOfNode, nextRecord, recordFileName } from '../../settings/lost-lines/record.js';
 import type { Settings } from '../../settings/settings.js';
 import { entriesOfEnvironment, entriesOfFile } from '../../settings/sources.js';
-import type { Next, WithSession } from './scheduler.js';
-import type { Warnings } from './warnings.js';
 
 export const ownFilesEveryMs = 30_000;
 const retryMs = 1000;

@@ -4,13 +4,13 @@ import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import type { Registry, Voter } from '../../core/model/types.js';
+import type { Next } from '../../jobs/scheduler.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import { formatPasswordReport } from '../../postgres/reports/password-report.js';
 import type { KnownNode } from '../../process/known-nodes.js';
 import { followPasswordChange, preparedNotice } from '../../process/password-change.js';
 import { postmasterEnvironment } from '../../process/postmaster.js';
 import { findPasswordOverrides, type HostLogins } from './password-overrides.js';
-import type { Next } from './scheduler.js';
 
 export interface PasswordWatchOptions {
   readonly nodeName: string;

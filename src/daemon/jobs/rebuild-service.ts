@@ -5,6 +5,8 @@ import { withSession } from '../../cluster/connection/session.js';
 import { hasOtherCopy, rebuildProblem } from '../../cluster/diagnosis/moves/rebuild.js';
 import { type ClusterPoll, pollWithReplicas } from '../../cluster/polls/cluster-poll.js';
 import type { ReasonRecord } from '../../core/model/reasons.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { SharedSession } from '../../jobs/shared-session.js';
 import { pollUntil } from '../../poll-until.js';
 import {
   canUseRebuilds,
@@ -23,8 +25,6 @@ import { emptyNodeFix } from '../../text/copy-advice.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import type { Worker } from '../../worker/worker.js';
 import { NoDataDirectory, planRebuild, previewRebuild, type RebuildTarget } from './rebuild-plan.js';
-import type { Next } from './scheduler.js';
-import type { SharedSession } from './shared-session.js';
 
 const connectMs = 3000;
 /** The worker may be in an attempt to start its server, which takes a minute at most. */

@@ -2,6 +2,7 @@
 
 import { fencedConninfo } from '../../core/detection/following.js';
 import type { Note, ReasonRecord } from '../../core/model/reasons.js';
+import type { Next } from '../../jobs/scheduler.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { recordEvents } from '../../postgres/voting/registry-writes.js';
 import { setLostWalAside } from '../../process/copy/lost-wal.js';
@@ -9,7 +10,6 @@ import { findMaster } from '../../process/known-nodes.js';
 import { reloadBySignal } from '../../process/reload.js';
 import type { ServerControl } from '../../process/server-control.js';
 import type { Worker } from '../../worker/worker.js';
-import type { Next } from './scheduler.js';
 
 const session = { applicationName: 'pgkeeper upkeep', connectTimeoutMs: 3000 };
 /** The new cluster may refuse this host for good. */

@@ -13,9 +13,9 @@ import {
 import type { Note } from '../../core/model/reasons.js';
 import { replicaAsServer, replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry, type Voter, type WorkerTrace } from '../../core/model/types.js';
+import type { WithSession } from '../../jobs/scheduler.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { workersSql } from '../../postgres/voting/observation.js';
-import type { WithSession } from './scheduler.js';
 
 const timeoutMs = 3000;
 const maxSilenceMs = 15_000;

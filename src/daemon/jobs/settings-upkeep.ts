@@ -7,6 +7,8 @@
 import { join } from 'node:path';
 import type pg from 'pg';
 import { withGuard } from '../../core/formats/restore-command.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import {
   type Changes,
@@ -44,8 +46,6 @@ import { parseBoolean } from '../../text/setting-values.js';
 import { type CertificateOptions, certificateEveryMs, keepCertificate } from './certificate-upkeep.js';
 import { addDefaultKeepalives, KeepalivesNotWritten } from './default-keepalives.js';
 import { HbaUpkeep } from './hba-upkeep.js';
-import type { Next } from './scheduler.js';
-import type { Warnings } from './warnings.js';
 
 /** How soon a change that failed is tried again, and how soon missing tables are looked for again. */
 const retryMs = 10_000;

@@ -11,6 +11,7 @@ import { pauseOf } from '../../core/model/plan.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
 import type { NodeView } from '../../core/node-view.js';
+import type { Next, WithSession } from '../../jobs/scheduler.js';
 import { ConninfoError, parseTarget, queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { addressKeyOf, leaveServer } from '../../postgres/client/open-sessions.js';
 import { ShutdownProbe } from '../../postgres/client/shutdown-probe.js';
@@ -24,7 +25,6 @@ import { signalProcess } from '../../process/processes.js';
 import { endLogicalWalSenders } from '../../process/terminate.js';
 import type { Settings } from '../../settings/settings.js';
 import type { Worker } from '../../worker/worker.js';
-import type { Next, WithSession } from './scheduler.js';
 
 /** The shares of shutdown_timeout after which the shutdown becomes fast, and immediate. The rest is for the election. */
 const fastShare = 1 / 6;

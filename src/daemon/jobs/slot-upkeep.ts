@@ -2,6 +2,10 @@
 import type pg from 'pg';
 import type { Note } from '../../core/model/reasons.js';
 import type { SlotAction } from '../../core/replication/slot-plan.js';
+import type { WithSession } from '../../jobs/scheduler.js';
+import type { SharedSession } from '../../jobs/shared-session.js';
+import type { Situation } from '../../jobs/situation.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import type { Logger } from '../../logging.js';
 import type { KeptSession } from '../../postgres/client/kept-session.js';
 import { advanceReplicaSlot } from '../../postgres/upkeep/replica-slot.js';
@@ -14,10 +18,6 @@ import {
 } from '../../postgres/upkeep/slots.js';
 import type { Settings } from '../../settings/settings.js';
 import { messageOf } from '../../text/error-text.js';
-import type { WithSession } from './scheduler.js';
-import type { SharedSession } from './shared-session.js';
-import type { Situation } from './situation.js';
-import type { Warnings } from './warnings.js';
 
 /**
  * How long slots are left alone after a role was taken or the master came back. A missing slot keeps a standby

@@ -19,6 +19,8 @@ import {
   type WalDisk,
   worthwhileBytes,
 } from '../../core/replication/wal-space.js';
+import type { Next, WithSession } from '../../jobs/scheduler.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { publishFreeSpace, spaceSession, type WalSpace } from '../../postgres/reports/space-notice.js';
@@ -30,8 +32,6 @@ import { formatBytes } from '../../text/bytes.js';
 import { messageOf } from '../../text/error-text.js';
 import { obstacleText } from '../../text/wal-obstacle.js';
 import type { LogicalUpkeep } from './logical-upkeep.js';
-import type { Next, WithSession } from './scheduler.js';
-import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 const checkpointTimeoutMs = 600_000;

@@ -2,6 +2,8 @@
 
 import type { ReasonRecord } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { NoticeSessions } from '../../postgres/reports/notice-sessions.js';
 import {
@@ -16,8 +18,6 @@ import { emptyNodeFix } from '../../text/copy-advice.js';
 import { howToReplaceData } from '../../text/platform-advice.js';
 import { shortStartError, withoutMiddle } from '../../text/start-error.js';
 import { howToJoinAgain, isEmptied, type LocalNode } from './emptied-node.js';
-import type { Next } from './scheduler.js';
-import type { Warnings } from './warnings.js';
 
 const session = { applicationName: 'pgkeeper upkeep', connectTimeoutMs: 3000 };
 

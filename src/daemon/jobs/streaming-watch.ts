@@ -7,6 +7,8 @@ import type pg from 'pg';
 import { homeOfServer } from '../../cluster/connection/streaming-error.js';
 import { guardCausesCopy } from '../../core/formats/restore-command.js';
 import type { NodeView } from '../../core/node-view.js';
+import type { Next } from '../../jobs/scheduler.js';
+import type { Warnings } from '../../jobs/warnings.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import {
@@ -19,8 +21,6 @@ import {
 import { showStreamingError, streamingErrorSession } from '../../postgres/reports/streaming-error.js';
 import { oneLine } from '../../text/one-line.js';
 import { parseState } from '../../text/worker-state.js';
-import type { Next } from './scheduler.js';
-import type { Warnings } from './warnings.js';
 
 const timeoutMs = 3000;
 /** A change of the upstream server or of the slot interrupts the stream for less than this. */

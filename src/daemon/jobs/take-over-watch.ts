@@ -6,8 +6,8 @@ import { pollServer } from '../../cluster/polls/server-poll.js';
 import { allServers } from '../../core/links/links.js';
 import { replicasOf } from '../../core/model/replicas.js';
 import { isDrill, type Registry } from '../../core/model/types.js';
+import type { Next } from '../../jobs/scheduler.js';
 import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
-import type { Next } from './scheduler.js';
 
 const timeoutMs = 3000;
 const options = { applicationName: 'pgkeeper take-over watch', connectTimeoutMs: timeoutMs };

@@ -13,7 +13,7 @@ import { readTlsFacts } from '../../postgres/upkeep/authority.js';
 import { poolConsole } from '../../postgres/upkeep/pool-login.js';
 import { isSignedBy, issueCertificate } from '../../process/certificates.js';
 import { replaceFile } from '../../process/files/durable.js';
-import type { PoolTls } from '../../proxy/pgbouncer-ini.js';
+import type { PoolTls } from '../../proxy/files/pgbouncer-ini.js';
 import { lastingPasswordInFile } from '../../terminal/given-password.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { parseHosts } from '../peer-list.js';

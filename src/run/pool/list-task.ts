@@ -6,6 +6,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { isRunning, isStandby } from '../../host/node/local-server.js';
 import {
   type MissingPool,
   missingPoolsComment,
@@ -17,7 +18,6 @@ import { reloadBySignal } from '../../process/reload.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
 import { consolesSetting } from '../../settings/pgbouncer.js';
-import { isRunning, isStandby } from '../../setup/node/local-server.js';
 import type { Run } from '../context.js';
 import { listedPools, writeListedPools } from '../node-files.js';
 import { type Peer, peerText } from '../peer-list.js';

@@ -1,9 +1,9 @@
 /** Gives the cluster the pools' login with the password of --pool-password-file, when this node is master. */
 import { existsSync } from 'node:fs';
+import { isRunning, isStandby } from '../../host/node/local-server.js';
 import { fetchPoolPassword, installPoolLogin, poolRole } from '../../postgres/upkeep/pool-login.js';
 import { isUpgrading } from '../../process/upgrade-journal.js';
 import { workerLogin } from '../../process/worker-login.js';
-import { isRunning, isStandby } from '../../setup/node/local-server.js';
 import { lastingPasswordInFile } from '../../terminal/given-password.js';
 import type { Run } from '../context.js';
 import type { RunOptions } from '../options.js';

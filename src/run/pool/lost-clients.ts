@@ -1,7 +1,7 @@
-/** Does for the PgBouncer of `run-pool` what a worker does for the pool on its host: see `proxy/lost-clients.ts`. */
+/** Does for the PgBouncer of `run-pool` what a worker does for the pool on its host: see `proxy/files/lost-clients.ts`. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { UnansweredSockets } from '../../process/unanswered-sockets.js';
-import { dropLostPoolClients } from '../../proxy/lost-clients.js';
+import { dropLostPoolClients } from '../../proxy/files/lost-clients.js';
 
 const everyMs = 2000;
 

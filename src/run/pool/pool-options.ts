@@ -1,10 +1,10 @@
 /** The options of `pgkeeper run-pool`, and the files of PgBouncer that follow from them. */
 
 import { join, resolve } from 'node:path';
-import { type PoolTls, pgbouncerIni } from '../../proxy/pgbouncer-ini.js';
-import { limitLines, poolEntryHost } from '../../proxy/pool-limits.js';
-import { safeSettings } from '../../proxy/pool-safety.js';
-import { settingLines } from '../../proxy/pool-settings.js';
+import { type PoolTls, pgbouncerIni } from '../../proxy/files/pgbouncer-ini.js';
+import { limitLines, poolEntryHost } from '../../proxy/files/pool-limits.js';
+import { safeSettings } from '../../proxy/files/pool-safety.js';
+import { settingLines } from '../../proxy/files/pool-settings.js';
 import { parseListenAddress } from '../../settings/http.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { type Peer, parsePeers } from '../peer-list.js';

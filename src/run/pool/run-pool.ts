@@ -14,9 +14,9 @@ import {
   oldestPgBouncer,
   passwordInUserlist,
   tooOldPgBouncer,
-} from '../../proxy/pgbouncer-ini.js';
-import { openFilesFor } from '../../proxy/pool-limits.js';
-import { iniSettings } from '../../proxy/pool-reload.js';
+} from '../../proxy/files/pgbouncer-ini.js';
+import { openFilesFor } from '../../proxy/files/pool-limits.js';
+import { iniSettings } from '../../proxy/files/pool-reload.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { lastingPasswordInFile } from '../../terminal/given-password.js';
 import { messageOf } from '../../text/error-text.js';

@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { poolRole } from '../../postgres/upkeep/pool-login.js';
-import { Closure } from '../../proxy/closure.js';
-import { PoolProbe, type Verdict } from '../../proxy/pool-probe.js';
+import { Closure } from '../../proxy/files/closure.js';
+import { PoolProbe, type Verdict } from '../../proxy/files/pool-probe.js';
 
 const everyMs = 2000;
 const database = 'postgres';

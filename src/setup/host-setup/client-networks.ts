@@ -1,11 +1,12 @@
 /** Decides whether `init --pooler` may admit every role from the nodes' networks. A server in use keeps its rules. */
+
+import { workerRole } from '../../host/machine/password.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { isUnused } from '../../host/machine/unused-server.js';
+import { isRunning } from '../../host/node/local-server.js';
 import { poolRole } from '../../postgres/upkeep/pool-login.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { consolesSetting } from '../../settings/pgbouncer.js';
-import { workerRole } from '../host/password.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import { isUnused } from '../host/unused-server.js';
-import { isRunning } from '../node/local-server.js';
 
 /** Once a pool is registered, the rules are the operator's. */
 const onlyOursSql = `select where to_regnamespace('pgkeeper') is not null

@@ -1,24 +1,29 @@
 /** `init --repository`: checks the repository, and plans the steps of `backup setup` around the server's start. */
+
+import { type HostConfig, readHostConfig, wholeText } from '../../backup/setup/config-file.js';
+import { leadsTo, optionsOf, originOf, parseConfig } from '../../backup/setup/config-text.js';
+import { isUsersConfig, planFile } from '../../backup/setup/decision.js';
+import { type LocalHost, refuseMissingLogin } from '../../backup/setup/local-host.js';
+import { hostNotes, openRepository, refuseUnwritableFile } from '../../backup/setup/open-repository.js';
+import type { RepositoryState } from '../../backup/setup/pgbackrest.js';
+import type { HostPlan } from '../../backup/setup/preparation.js';
+import {
+  chooseRepository,
+  confirmPassphrase,
+  type GivenRepository,
+} from '../../backup/setup/repository-choice.js';
+import { refuseMisreadPassphrase } from '../../backup/setup/s3-options.js';
+import { archives } from '../../backup/setup/settings.js';
+import { hostSteps, orRollBack, remoteSteps, stanzaSteps } from '../../backup/setup/steps.js';
+import { verifyArchive } from '../../backup/setup/verify-archive.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import type { Step } from '../../host/machine/plan.js';
+import { settingsInBlock, writeSettings } from '../../host/machine/server-settings.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { directoryAt, isRunning, type LocalServer, restartServer } from '../../host/node/local-server.js';
 import { readIdentity } from '../../process/control-file.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { type HostConfig, readHostConfig, wholeText } from '../backup/config-file.js';
-import { leadsTo, optionsOf, originOf, parseConfig } from '../backup/config-text.js';
-import { isUsersConfig, planFile } from '../backup/decision.js';
-import { type LocalHost, refuseMissingLogin } from '../backup/local-host.js';
-import { hostNotes, openRepository, refuseUnwritableFile } from '../backup/open-repository.js';
-import type { RepositoryState } from '../backup/pgbackrest.js';
-import type { HostPlan } from '../backup/preparation.js';
-import { chooseRepository, confirmPassphrase, type GivenRepository } from '../backup/repository-choice.js';
-import { refuseMisreadPassphrase } from '../backup/s3-options.js';
-import { archives } from '../backup/settings.js';
-import { hostSteps, orRollBack, remoteSteps, stanzaSteps } from '../backup/steps.js';
-import { verifyArchive } from '../backup/verify-archive.js';
-import type { SettingValues } from '../host/options.js';
-import type { Step } from '../host/plan.js';
-import { settingsInBlock, writeSettings } from '../host/server-settings.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import { directoryAt, isRunning, type LocalServer, restartServer } from '../node/local-server.js';
 import { type HostSetupPlan, noHostSetup } from './host-plan.js';
 import { plannedPlace } from './planned-place.js';
 

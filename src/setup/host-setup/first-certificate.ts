@@ -1,14 +1,15 @@
 /** The step of `init --pooler` that replaces the distribution's certificate, so that the pools can verify the servers. */
+
+import type { SettingValues } from '../../host/machine/options.js';
+import type { Step } from '../../host/machine/plan.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { directoryAt, type LocalServer } from '../../host/node/local-server.js';
 import { newAuthority } from '../../process/certificates.js';
 import { namesOwnCertificate, namesThrowAwayCertificate } from '../../process/server-certificate.js';
+import { ClusterChanges } from '../../proxy/config/changes.js';
 import { printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
 import { parseBoolean } from '../../text/setting-values.js';
-import type { SettingValues } from '../host/options.js';
-import type { Step } from '../host/plan.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import { directoryAt, type LocalServer } from '../node/local-server.js';
-import { ClusterChanges } from '../proxy/changes.js';
 
 interface FirstNode {
   readonly server: Pick<LocalServer, 'dataDirectory'>;

@@ -1,25 +1,25 @@
 /** `init --pooler --repository`: the pool and the backups of a cluster's first host. */
 
 import { basename } from 'node:path';
+import { findLocalHost } from '../../backup/setup/local-host.js';
+import { type GivenRepository, readRepositoryFlags } from '../../backup/setup/repository-choice.js';
+import { type RepositoryFlags, s3Flags } from '../../backup/setup/s3-options.js';
 import { nodesWithoutPoolModule } from '../../cluster/polls/pool-safety.js';
+import { addressOfHost } from '../../host/machine/address.js';
+import { nodeRequestOf, type SettingValues, type SetupOptions } from '../../host/machine/options.js';
+import type { Step } from '../../host/machine/plan.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import type { GatePlan } from '../../host/node/gate-setting.js';
+import { directoryAt, isRunning, type LocalServer } from '../../host/node/local-server.js';
 import type { DataDirectory } from '../../process/data-directory.js';
+import { registeredCluster } from '../../proxy/config/inspect.js';
+import { refuseLendingServer } from '../../proxy/config/lending.js';
+import { planNodePool } from '../../proxy/config/node-pool.js';
+import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../../proxy/config/pool-module.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
 import { formatHostSetup, type HostPart, hostSetupSetting } from '../../settings/host-setup.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
-import { findLocalHost } from '../backup/local-host.js';
-import { type GivenRepository, readRepositoryFlags } from '../backup/repository-choice.js';
-import { type RepositoryFlags, s3Flags } from '../backup/s3-options.js';
-import { addressOfHost } from '../host/address.js';
-import { nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
-import type { Step } from '../host/plan.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import type { GatePlan } from '../node/gate-setting.js';
-import { directoryAt, isRunning, type LocalServer } from '../node/local-server.js';
-import { registeredCluster } from '../proxy/inspect.js';
-import { refuseLendingServer } from '../proxy/lending.js';
-import { planNodePool } from '../proxy/node-pool.js';
-import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../proxy/pool-module.js';
 import { hasNoClients } from './client-networks.js';
 import { planFirstBackups } from './first-backups.js';
 import { certificateSteps } from './first-certificate.js';

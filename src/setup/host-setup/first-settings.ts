@@ -1,4 +1,7 @@
 /** The settings that `init` adds for --pooler and --repository. Pure. */
+
+import { otherArchiverOf, planSettings } from '../../backup/setup/settings.js';
+import type { SettingValues } from '../../host/machine/options.js';
 import {
   formatHostSetup,
   type HostPart,
@@ -7,8 +10,6 @@ import {
   parseHostSetup,
 } from '../../settings/host-setup.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { otherArchiverOf, planSettings } from '../backup/settings.js';
-import type { SettingValues } from '../host/options.js';
 
 export interface FirstServer {
   /** The values in its files. */

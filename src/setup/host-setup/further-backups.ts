@@ -1,31 +1,35 @@
 /** `join`: gives this host the cluster's repository, and proves that it reaches it. It changes no setting of the cluster. */
 
 import { join } from 'node:path';
-import { withSession } from '../../cluster/connection/session.js';
-import { actingAs } from '../../process/change-user.js';
-import { hostSetupSetting } from '../../settings/host-setup.js';
-import { refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { printStderr } from '../../terminal/output.js';
-import { type HostConfig, readHostConfig, wholeText } from '../backup/config-file.js';
-import { originOf, parseConfig } from '../backup/config-text.js';
-import { isUsersConfig, planFile } from '../backup/decision.js';
-import { RepositoryFolder } from '../backup/folder.js';
-import { type LocalHost, refuseMissingLogin } from '../backup/local-host.js';
-import { askNode, type NodeFacts, refuseOtherFolders } from '../backup/nodes.js';
+import { type HostConfig, readHostConfig, wholeText } from '../../backup/setup/config-file.js';
+import { originOf, parseConfig } from '../../backup/setup/config-text.js';
+import { isUsersConfig, planFile } from '../../backup/setup/decision.js';
+import { RepositoryFolder } from '../../backup/setup/folder.js';
+import { type LocalHost, refuseMissingLogin } from '../../backup/setup/local-host.js';
+import { askNode, type NodeFacts, refuseOtherFolders } from '../../backup/setup/nodes.js';
 import {
   hostNotes,
   type OpenedRepository,
   openRepository,
   refuseUnwritableFile,
-} from '../backup/open-repository.js';
-import type { HostPlan } from '../backup/preparation.js';
-import { chooseRepository, type GivenRepository, readRepositoryFlags } from '../backup/repository-choice.js';
-import { optionsWithoutFlag, type RepositoryFlags } from '../backup/s3-options.js';
-import { archives } from '../backup/settings.js';
-import { hostSteps } from '../backup/steps.js';
-import type { SettingValues } from '../host/options.js';
-import type { Step } from '../host/plan.js';
-import { directoryAt } from '../node/local-server.js';
+} from '../../backup/setup/open-repository.js';
+import type { HostPlan } from '../../backup/setup/preparation.js';
+import {
+  chooseRepository,
+  type GivenRepository,
+  readRepositoryFlags,
+} from '../../backup/setup/repository-choice.js';
+import { optionsWithoutFlag, type RepositoryFlags } from '../../backup/setup/s3-options.js';
+import { archives } from '../../backup/setup/settings.js';
+import { hostSteps } from '../../backup/setup/steps.js';
+import { withSession } from '../../cluster/connection/session.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import type { Step } from '../../host/machine/plan.js';
+import { directoryAt } from '../../host/node/local-server.js';
+import { actingAs } from '../../process/change-user.js';
+import { hostSetupSetting } from '../../settings/host-setup.js';
+import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { printStderr } from '../../terminal/output.js';
 import { type HostSetupPlan, noHostSetup } from './host-plan.js';
 import { refuseOtherPassphrase, repositoryFlagsIn } from './master-repository.js';
 import { plannedPlace } from './planned-place.js';

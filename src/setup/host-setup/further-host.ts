@@ -1,16 +1,16 @@
 /** `join`: the pool and the backups that pg_keeper.host_setup asks for on each new host. */
 
+import { workerLoginOf } from '../../backup/setup/local-host.js';
 import { withSession } from '../../cluster/connection/session.js';
+import type { GatePlan } from '../../host/node/gate-setting.js';
+import type { LocalServer } from '../../host/node/local-server.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { readModuleVersion, servesPools } from '../../postgres/upkeep/pool-module.js';
+import { type PoolPlan, planNodePool } from '../../proxy/config/node-pool.js';
+import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../../proxy/config/pool-module.js';
 import type { HostPart } from '../../settings/host-setup.js';
 import { CommandFailure } from '../../terminal/exit-codes.js';
 import { Refusals } from '../../terminal/refusals.js';
-import { workerLoginOf } from '../backup/local-host.js';
-import type { GatePlan } from '../node/gate-setting.js';
-import type { LocalServer } from '../node/local-server.js';
-import { type PoolPlan, planNodePool } from '../proxy/node-pool.js';
-import { refuseHostWithoutModule, refuseNodesWithoutModule } from '../proxy/pool-module.js';
 import {
   type FurtherBackups,
   type FurtherNode,

@@ -1,17 +1,17 @@
 /** What `init` and `join` add to their own steps for the pool and the backups. */
 
 import { existsSync } from 'node:fs';
+import { readHostConfig, wholeText } from '../../backup/setup/config-file.js';
+import type { LocalHost } from '../../backup/setup/local-host.js';
+import { PgBackRest } from '../../backup/setup/pgbackrest.js';
+import type { Step } from '../../host/machine/plan.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import type { LocalServer } from '../../host/node/local-server.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { readInstallation } from '../../process/find-postgres.js';
 import { workerRuns } from '../../process/single-worker.js';
 import type { HostPart } from '../../settings/host-setup.js';
 import { refused } from '../../terminal/exit-codes.js';
-import { readHostConfig, wholeText } from '../backup/config-file.js';
-import type { LocalHost } from '../backup/local-host.js';
-import { PgBackRest } from '../backup/pgbackrest.js';
-import type { Step } from '../host/plan.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import type { LocalServer } from '../node/local-server.js';
 
 export interface HostSteps {
   /** Before the server's files change. */

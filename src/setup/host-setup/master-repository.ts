@@ -2,11 +2,17 @@
  * What `join` takes from pgBackRest's file on another node. The server's user can write that file, and root acts on
  * the result. So only a validated place passes, and no other option. Pure.
  */
+
+import { secretDigest } from '../../backup/setup/config-file.js';
+import { type Options, optionsOf, parseConfig, passphraseOption } from '../../backup/setup/config-text.js';
+import { parseRepository } from '../../backup/setup/folder.js';
+import {
+  endpointOption,
+  normalEndpoint,
+  parseS3Url,
+  type RepositoryFlags,
+} from '../../backup/setup/s3-options.js';
 import { CommandFailure, refused, wrongUsage } from '../../terminal/exit-codes.js';
-import { secretDigest } from '../backup/config-file.js';
-import { type Options, optionsOf, parseConfig, passphraseOption } from '../backup/config-text.js';
-import { parseRepository } from '../backup/folder.js';
-import { endpointOption, normalEndpoint, parseS3Url, type RepositoryFlags } from '../backup/s3-options.js';
 
 /** `text` is the file of `node`, as `backup setup` writes it. */
 export function repositoryFlagsIn(node: string, text: string): RepositoryFlags {

@@ -1,13 +1,13 @@
 /** What pgBackRest's file must say about a server that `init` or `join` is yet to make or to change. */
 
 import { existsSync, realpathSync } from 'node:fs';
+import type { Place } from '../../backup/setup/config-text.js';
+import { type LocalHost, placeAt, placeOf } from '../../backup/setup/local-host.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import { isRunning } from '../../host/node/local-server.js';
 import { pidFilePath } from '../../process/pid-file.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { parseList } from '../../text/setting-values.js';
-import type { Place } from '../backup/config-text.js';
-import { type LocalHost, placeAt, placeOf } from '../backup/local-host.js';
-import type { SettingValues } from '../host/options.js';
-import { isRunning } from '../node/local-server.js';
 
 /** `settings` are those that the command writes. */
 export function plannedPlace(host: LocalHost, settings: SettingValues, repository: string): Place {

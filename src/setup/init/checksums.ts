@@ -1,12 +1,12 @@
 /** `pgkeeper init`: turns data checksums on in a server that nobody has used, such as the one that Debian's package creates. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { isUnused } from '../../host/machine/unused-server.js';
+import type { LocalServer } from '../../host/node/local-server.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
 import { printStderr } from '../../terminal/output.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import { isUnused } from '../host/unused-server.js';
-import type { LocalServer } from '../node/local-server.js';
 
 export const checksumsSetting = 'data_checksums';
 const timeoutMs = 600_000;

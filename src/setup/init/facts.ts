@@ -1,15 +1,15 @@
 /** `pgkeeper init`: examines a running master, and finds the settings that it lacks. */
 
 import type pg from 'pg';
+import type { SettingValues } from '../../host/machine/options.js';
+import { workerRole } from '../../host/machine/password.js';
+import { managersSlot } from '../../host/node/former-manager.js';
 import { ownUseSql, type ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { type ForeignRows, isOwnRegistrySql, readForeignRows } from '../../postgres/registry/foreign-rows.js';
 import { type InstalledSchema, installedSchema } from '../../postgres/registry/schema-version.js';
 import { moduleVersionSql } from '../../postgres/upkeep/pool-module.js';
 import { neededOn } from '../../settings/cluster/needs.js';
 import { refused } from '../../terminal/exit-codes.js';
-import type { SettingValues } from '../host/options.js';
-import { workerRole } from '../host/password.js';
-import { managersSlot } from '../node/former-manager.js';
 
 interface Setting {
   readonly setting: string;

@@ -6,32 +6,15 @@ import type { Session } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { withoutDemand } from '../../core/formats/login-demands.js';
 import { majorOfNumber, since } from '../../core/formats/postgres-versions.js';
-import { parseTarget } from '../../postgres/client/connect.js';
-import { hideSecretsSql } from '../../postgres/client/hide-secrets.js';
-import { scramVerifier } from '../../postgres/client/new-password.js';
-import { grantsFor } from '../../postgres/registry/grants.js';
-import { migrateUp } from '../../postgres/registry/migrations.js';
-import { removeEntry, replaceFile } from '../../process/files/durable.js';
-import { addressListName } from '../../proxy/address-list.js';
-import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
-import { printJson, printStderr } from '../../terminal/output.js';
-import { refusal } from '../../terminal/refusals.js';
-import { newServerRules, workerRules } from '../host/hba-rules.js';
-import { backupEnding, editFile, findBlock, withBlock } from '../host/marked-block.js';
-import { createServer } from '../host/new-server.js';
-import { storePassword, workerRole } from '../host/password.js';
-import { dryRunEnd, listLines, runStepsAs, type Step, showPlan } from '../host/plan.js';
-import { makeSocketFolder, removeSettings, writeSettings } from '../host/server-settings.js';
-import { migrationAs, withSuperuser } from '../host/superuser.js';
-import {
-  type FirstHostOptions,
-  type FirstHostRequest,
-  planFirstHost,
-  readFirstHostRequest,
-} from '../host-setup/first-host.js';
-import { type HostSetupPlan, type HostSteps, hostSetupJson, noHostSetup } from '../host-setup/host-plan.js';
-import { guardArchive } from '../node/archive-guard.js';
-import { directoryAt, isRunning, refuseRestartWithoutConsent } from '../node/local-server.js';
+import { newServerRules, workerRules } from '../../host/machine/hba-rules.js';
+import { backupEnding, editFile, findBlock, withBlock } from '../../host/machine/marked-block.js';
+import { createServer } from '../../host/machine/new-server.js';
+import { storePassword, workerRole } from '../../host/machine/password.js';
+import { dryRunEnd, listLines, runStepsAs, type Step, showPlan } from '../../host/machine/plan.js';
+import { makeSocketFolder, removeSettings, writeSettings } from '../../host/machine/server-settings.js';
+import { migrationAs, withSuperuser } from '../../host/machine/superuser.js';
+import { guardArchive } from '../../host/node/archive-guard.js';
+import { directoryAt, isRunning, refuseRestartWithoutConsent } from '../../host/node/local-server.js';
 import {
   configurationStep,
   installSteps,
@@ -39,7 +22,24 @@ import {
   replicationHostSteps,
   untilWorkerIsReady,
   workerSteps,
-} from '../node/node-steps.js';
+} from '../../host/node/node-steps.js';
+import { parseTarget } from '../../postgres/client/connect.js';
+import { hideSecretsSql } from '../../postgres/client/hide-secrets.js';
+import { scramVerifier } from '../../postgres/client/new-password.js';
+import { grantsFor } from '../../postgres/registry/grants.js';
+import { migrateUp } from '../../postgres/registry/migrations.js';
+import { removeEntry, replaceFile } from '../../process/files/durable.js';
+import { addressListName } from '../../proxy/files/address-list.js';
+import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
+import { printJson, printStderr } from '../../terminal/output.js';
+import { refusal } from '../../terminal/refusals.js';
+import {
+  type FirstHostOptions,
+  type FirstHostRequest,
+  planFirstHost,
+  readFirstHostRequest,
+} from '../host-setup/first-host.js';
+import { type HostSetupPlan, type HostSteps, hostSetupJson, noHostSetup } from '../host-setup/host-plan.js';
 import { checksumsSetting, enableChecksums } from './checksums.js';
 import { type JoinCommands, joinCommands } from './join-commands.js';
 import { type InitOptions, type PreparedInit, prepareInit } from './preparation.js';

@@ -6,10 +6,10 @@ import { userInfo } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { withoutDemand } from '../../core/formats/login-demands.js';
+import { shortHostName } from '../../host/machine/default-name.js';
+import { isPackagedDefault } from '../../host/machine/host-servers.js';
 import { defaultPort } from '../../postgres/client/node-address.js';
 import { shellWord } from '../../terminal/command-advice.js';
-import { shortHostName } from '../host/default-name.js';
-import { isPackagedDefault } from '../host/host-servers.js';
 import type { InitOptions, PreparedInit } from './preparation.js';
 
 export interface JoinCommands {

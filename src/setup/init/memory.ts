@@ -2,16 +2,16 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { otherServers } from '../../host/machine/host-servers.js';
+import { chosenNames, memoryOfServer, writeMemoryFile } from '../../host/machine/memory-file.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import type { ServerOwner } from '../../host/machine/owner.js';
+import type { Step } from '../../host/machine/plan.js';
+import { isUnused } from '../../host/machine/unused-server.js';
 import { lastValue } from '../../process/configuration-file.js';
 import type { DataDirectory } from '../../process/data-directory.js';
 import { formatSizes, memorySizes } from '../../settings/memory-sizes.js';
 import { parseInteger } from '../../text/setting-values.js';
-import { otherServers } from '../host/host-servers.js';
-import { chosenNames, memoryOfServer, writeMemoryFile } from '../host/memory-file.js';
-import type { SettingValues } from '../host/options.js';
-import type { ServerOwner } from '../host/owner.js';
-import type { Step } from '../host/plan.js';
-import { isUnused } from '../host/unused-server.js';
 import type { MasterFacts } from './facts.js';
 
 export interface MemoryPlan {

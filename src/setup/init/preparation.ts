@@ -7,6 +7,60 @@ import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
 import { demands, withDemand } from '../../core/formats/login-demands.js';
 import { isKnownMajor } from '../../core/formats/postgres-versions.js';
 import { parseStandbyNames } from '../../core/formats/standby-names.js';
+import {
+  acceptsAtAll,
+  addressOfHost,
+  checkedNetwork,
+  defaultHost,
+  defaultNetwork,
+  isInNetwork,
+  isOwnAddress,
+  listenAddressesFor,
+  replicationAddresses,
+  StandIn,
+} from '../../host/machine/address.js';
+import { missingDblink, refuseMissingDblink } from '../../host/machine/contrib.js';
+import { finishNewServer, isVacant, type NewServerOptions } from '../../host/machine/new-server.js';
+import { refuseOtherManagers } from '../../host/machine/one-manager.js';
+import {
+  type NodeRequest,
+  nodeRequestOf,
+  type SettingValues,
+  type SetupOptions,
+} from '../../host/machine/options.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../../host/machine/owner.js';
+import { refuseUnusablePassfile } from '../../host/machine/passfile-path.js';
+import {
+  givenPassword,
+  newPassfile,
+  storedPassword,
+  validateNewPassword,
+  workerRole,
+} from '../../host/machine/password.js';
+import type { Step } from '../../host/machine/plan.js';
+import {
+  betterDefaults,
+  failoverTimeUnless,
+  refuseBadSettings,
+  replicationLimits,
+  settingsInBlock,
+  socketFolder,
+  tokenUnless,
+  weeklyLog,
+  workerConninfo,
+} from '../../host/machine/server-settings.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { portInUse } from '../../host/machine/used-port.js';
+import { managersSlot, readInheritance } from '../../host/node/former-manager.js';
+import { type GatePlan, planGate } from '../../host/node/gate-setting.js';
+import {
+  directoryAt,
+  hbaFileOf,
+  isRunning,
+  isStandby,
+  type LocalServer,
+} from '../../host/node/local-server.js';
+import { planServices } from '../../host/units/services.js';
 import { generatePassword } from '../../postgres/client/new-password.js';
 import { foreignRowsText } from '../../postgres/registry/foreign-rows.js';
 import { servesPools } from '../../postgres/upkeep/pool-module.js';
@@ -24,49 +78,6 @@ import { riskWarnings } from '../../settings/cluster/risks.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
-import {
-  acceptsAtAll,
-  addressOfHost,
-  checkedNetwork,
-  defaultHost,
-  defaultNetwork,
-  isInNetwork,
-  isOwnAddress,
-  listenAddressesFor,
-  replicationAddresses,
-  StandIn,
-} from '../host/address.js';
-import { missingDblink, refuseMissingDblink } from '../host/contrib.js';
-import { finishNewServer, isVacant, type NewServerOptions } from '../host/new-server.js';
-import { refuseOtherManagers } from '../host/one-manager.js';
-import { type NodeRequest, nodeRequestOf, type SettingValues, type SetupOptions } from '../host/options.js';
-import { ownerFor, refuseUnusableFolder, type ServerOwner } from '../host/owner.js';
-import { refuseUnusablePassfile } from '../host/passfile-path.js';
-import {
-  givenPassword,
-  newPassfile,
-  storedPassword,
-  validateNewPassword,
-  workerRole,
-} from '../host/password.js';
-import type { Step } from '../host/plan.js';
-import {
-  betterDefaults,
-  failoverTimeUnless,
-  refuseBadSettings,
-  replicationLimits,
-  settingsInBlock,
-  socketFolder,
-  tokenUnless,
-  weeklyLog,
-  workerConninfo,
-} from '../host/server-settings.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import { portInUse } from '../host/used-port.js';
-import { managersSlot, readInheritance } from '../node/former-manager.js';
-import { type GatePlan, planGate } from '../node/gate-setting.js';
-import { directoryAt, hbaFileOf, isRunning, isStandby, type LocalServer } from '../node/local-server.js';
-import { planServices } from '../units/services.js';
 import { checksumsSetting, mayEnableChecksums } from './checksums.js';
 import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './facts.js';
 import { memorySteps, noSizing, planMemory } from './memory.js';

@@ -1,10 +1,10 @@
 /** What `init` prints at its end: how the other hosts join. */
 
+import { ownerFor } from '../../host/machine/owner.js';
+import { storedPassword, workerRole } from '../../host/machine/password.js';
+import { restartOwedText } from '../../host/node/gate-setting.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { print, printStderr } from '../../terminal/output.js';
-import { ownerFor } from '../host/owner.js';
-import { storedPassword, workerRole } from '../host/password.js';
-import { restartOwedText } from '../node/gate-setting.js';
 import type { JoinCommands } from './join-commands.js';
 import type { InitOptions, PreparedInit } from './preparation.js';
 

@@ -3,6 +3,9 @@
 import { lookup } from 'node:dns/promises';
 import { existsSync, realpathSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
+import type { SettingValues } from '../../host/machine/options.js';
+import type { ServerOwner } from '../../host/machine/owner.js';
+import { startNotes } from '../../host/node/local-server.js';
 import type { ServerUse } from '../../postgres/registry/cluster-settings.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { type DataDirectory, findDataDirectory, readDataDirectory } from '../../process/data-directory.js';
@@ -18,9 +21,6 @@ import { changesTls, findTlsLoss, tlsDemands } from '../../settings/cluster/vali
 import { exitCodes, refused } from '../../terminal/exit-codes.js';
 import { refusal } from '../../terminal/refusals.js';
 import { parseList } from '../../text/setting-values.js';
-import type { SettingValues } from '../host/options.js';
-import type { ServerOwner } from '../host/owner.js';
-import { startNotes } from '../node/local-server.js';
 import type { MasterFacts } from './facts.js';
 
 export interface InitValidation {

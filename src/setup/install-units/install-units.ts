@@ -5,6 +5,23 @@
 
 import { existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
+import { isRoot, ownerFor } from '../../host/machine/owner.js';
+import { dryRunEnd } from '../../host/machine/plan.js';
+import { directoryToRead } from '../../host/node/local-server.js';
+import { oldSystemdNotes } from '../../host/units/ownership-units.js';
+import {
+  hasSystemd,
+  installedServices,
+  installServices,
+  ownershipOf,
+  runningUnit,
+  type Services,
+  systemctl,
+  systemdVersion,
+  unitProperty,
+} from '../../host/units/services.js';
+import { fenceFiles, unitsToDisable } from '../../host/units/single-unit.js';
+import { withOomProtection, withTrackedServer } from '../../host/units/unit-files.js';
 import { pollUntil } from '../../poll-until.js';
 import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
@@ -25,23 +42,6 @@ import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js'
 import { printJson, printStderr } from '../../terminal/output.js';
 import { runtimePath } from '../../terminal/runtime-path.js';
 import { isUpgradeUnit } from '../../upgrade/host/relocation-request.js';
-import { isRoot, ownerFor } from '../host/owner.js';
-import { dryRunEnd } from '../host/plan.js';
-import { directoryToRead } from '../node/local-server.js';
-import { oldSystemdNotes } from '../units/ownership-units.js';
-import {
-  hasSystemd,
-  installedServices,
-  installServices,
-  ownershipOf,
-  runningUnit,
-  type Services,
-  systemctl,
-  systemdVersion,
-  unitProperty,
-} from '../units/services.js';
-import { fenceFiles, unitsToDisable } from '../units/single-unit.js';
-import { withOomProtection, withTrackedServer } from '../units/unit-files.js';
 import { newInstallation, upgradeFiles } from './upgrade-unit.js';
 
 export interface InstallUnitsOptions {

@@ -4,6 +4,8 @@
  */
 import { existsSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { isRoot } from '../../host/machine/owner.js';
+import { flushUnitLinks, systemctl } from '../../host/units/services.js';
 import { idsOf } from '../../process/accounts.js';
 import { withRightsOf } from '../../process/change-user.js';
 import { isLink } from '../../process/copy/outside-paths.js';
@@ -17,8 +19,6 @@ import { messageOf } from '../../text/error-text.js';
 import { moveCluster, obstacleTo } from '../../upgrade/host/debian-move.js';
 import { dropInsOf, fitsNewUnit, withNewNames } from '../../upgrade/host/relocation-plan.js';
 import { type PreparedPlan, planInUnit, upgradeUnitFiles } from '../../upgrade/host/relocation-request.js';
-import { isRoot } from '../host/owner.js';
-import { flushUnitLinks, systemctl } from '../units/services.js';
 
 /** `worker` is the name of the worker's unit, without ".service". */
 export async function runSwitchVersion(worker: string): Promise<ExitCode> {

@@ -1,6 +1,10 @@
 /** The files of `install-units --new-bin`. They do nothing until the worker asks for the change of version. */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { ownerFor } from '../../host/machine/owner.js';
+import { directoryToRead } from '../../host/node/local-server.js';
+import { refuseLostOptions, type Services } from '../../host/units/services.js';
+import { command, rejectControlCharacters, serverUnit, unitPath } from '../../host/units/unit-files.js';
 import { type PostgresInstallation, readInstallation } from '../../process/find-postgres.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { markedDirectory, unitFolder, unitMark } from '../../process/systemd/installed-units.js';
@@ -13,10 +17,6 @@ import {
   requestFileOf,
   upgradeUnitFiles,
 } from '../../upgrade/host/relocation-request.js';
-import { ownerFor } from '../host/owner.js';
-import { directoryToRead } from '../node/local-server.js';
-import { refuseLostOptions, type Services } from '../units/services.js';
-import { command, rejectControlCharacters, serverUnit, unitPath } from '../units/unit-files.js';
 
 export function newInstallation(binDirectory: string): PostgresInstallation {
   const target = readInstallation(binDirectory, (message) => wrongUsage(`--new-bin: ${message}`));

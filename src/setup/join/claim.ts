@@ -2,16 +2,16 @@
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { isStoppedNode } from '../../host/node/idle-worker.js';
+import { isRunning } from '../../host/node/local-server.js';
+import type { CloneSource } from '../../host/standby/source.js';
+import { type CloneTarget, claimTarget, refuseFullDisk } from '../../host/standby/target.js';
 import { readUnfinished } from '../../process/copy/unfinished-data.js';
 import { localPlatform } from '../../process/platform.js';
 import { workerRuns } from '../../process/single-worker.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { Refusals } from '../../terminal/refusals.js';
 import { howTo } from '../../text/platform-advice.js';
-import { isStoppedNode } from '../node/idle-worker.js';
-import { isRunning } from '../node/local-server.js';
-import type { CloneSource } from '../standby/source.js';
-import { type CloneTarget, claimTarget, refuseFullDisk } from '../standby/target.js';
 import type { JoinOptions } from './source.js';
 
 export interface Claim {

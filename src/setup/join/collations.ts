@@ -6,13 +6,13 @@ import type pg from 'pg';
 import { formatFirstItems } from '../../cluster/diagnosis/moves/loss.js';
 import { collationVersionsSql } from '../../cluster/polls/node-equipment.js';
 import { serverMajorSql, since } from '../../core/formats/postgres-versions.js';
+import type { Step } from '../../host/machine/plan.js';
+import type { LocalServer } from '../../host/node/local-server.js';
+import { readReplayProgress } from '../../host/standby/streaming.js';
 import { pollUntil } from '../../poll-until.js';
 import { withClient } from '../../postgres/client/connect.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { isSupervised } from '../../terminal/supervisor.js';
-import type { Step } from '../host/plan.js';
-import type { LocalServer } from '../node/local-server.js';
-import { readReplayProgress } from '../standby/streaming.js';
 import { type JoinOptions, type JoinSource, onPresentMaster, withPassword } from './source.js';
 
 export interface Joining {

@@ -5,6 +5,18 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { forLibpqOf } from '../../core/formats/login-demands.js';
+import { editFile } from '../../host/machine/marked-block.js';
+import { writeMemoryFile } from '../../host/machine/memory-file.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import {
+  removeSettings,
+  settingsInBlock,
+  weeklyLog,
+  writeSetFile,
+  writeSettings,
+} from '../../host/machine/server-settings.js';
+import { guardArchive } from '../../host/node/archive-guard.js';
+import { directoryAt } from '../../host/node/local-server.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { contentHere, namedBy } from '../../process/authentication-files.js';
 import { changeConfiguration } from '../../process/configuration-change.js';
@@ -20,18 +32,6 @@ import { formerManagers } from '../../process/managers/other-managers.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { setFileOf } from '../../settings/cluster/set-file.js';
 import { printStderr } from '../../terminal/output.js';
-import { editFile } from '../host/marked-block.js';
-import { writeMemoryFile } from '../host/memory-file.js';
-import type { SettingValues } from '../host/options.js';
-import {
-  removeSettings,
-  settingsInBlock,
-  weeklyLog,
-  writeSetFile,
-  writeSettings,
-} from '../host/server-settings.js';
-import { guardArchive } from '../node/archive-guard.js';
-import { directoryAt } from '../node/local-server.js';
 import { pathWithin, writeContents } from './files.js';
 import type { PreparedJoin } from './preparation.js';
 import { clusterSettings, differingFrom, leftSettings } from './settings.js';

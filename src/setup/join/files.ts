@@ -2,6 +2,7 @@
 import { lstatSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import type pg from 'pg';
+import { backupEnding } from '../../host/machine/marked-block.js';
 import { contentHere, type PathContent, type PathContents } from '../../process/authentication-files.js';
 import { hasCode, type Ids } from '../../process/files/access.js';
 import { makeFolder, moveEntry, replaceFile } from '../../process/files/durable.js';
@@ -9,7 +10,6 @@ import { readUsersFile } from '../../process/files/user-rights.js';
 import { bytesOfText, textOfBytes } from '../../process/raw-text.js';
 import { refused } from '../../terminal/exit-codes.js';
 import type { Reference } from '../../text/authentication-lines.js';
-import { backupEnding } from '../host/marked-block.js';
 
 /** The path relative to the folder, or null if it lies outside. */
 export function pathWithin(folder: string, path: string): string | null {

@@ -3,13 +3,13 @@
  * Both clusters have one system identifier, so that node looks like a standby to adopt.
  */
 import { isSameLogin } from '../../core/formats/login-demands.js';
+import { isRunning } from '../../host/node/local-server.js';
+import type { CloneTarget } from '../../host/standby/target.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { isAncestorOf } from '../../process/copy/ancestor.js';
 import { knownNodes } from '../../process/known-nodes.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { isSupervised } from '../../terminal/supervisor.js';
-import { isRunning } from '../node/local-server.js';
-import type { CloneTarget } from '../standby/target.js';
 import { isJoining } from './joining-mark.js';
 import type { JoinSource } from './source.js';
 

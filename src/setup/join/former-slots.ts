@@ -6,15 +6,15 @@
 import type pg from 'pg';
 import { connect } from '../../cluster/connection/session.js';
 import { slotNameOf } from '../../core/formats/slot-names.js';
+import type { Step } from '../../host/machine/plan.js';
+import { removeSettings } from '../../host/machine/server-settings.js';
+import { managersSlot } from '../../host/node/former-manager.js';
+import { directoryAt } from '../../host/node/local-server.js';
+import { readReplayProgress } from '../../host/standby/streaming.js';
 import { pollUntil } from '../../poll-until.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { reloadBySignal } from '../../process/reload.js';
 import { parseSetting, settingsTable } from '../../settings/settings.js';
-import type { Step } from '../host/plan.js';
-import { removeSettings } from '../host/server-settings.js';
-import { managersSlot } from '../node/former-manager.js';
-import { directoryAt } from '../node/local-server.js';
-import { readReplayProgress } from '../standby/streaming.js';
 import type { PreparedJoin } from './preparation.js';
 import { type JoinOptions, onPresentMaster, withPassword } from './source.js';
 

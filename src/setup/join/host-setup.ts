@@ -1,6 +1,11 @@
 /** `pgkeeper join`: decides whether this host gets a pool and backups, and what that means for its node. */
 
 import { dirname } from 'node:path';
+import { originOf } from '../../backup/setup/config-text.js';
+import { archives, settingNames } from '../../backup/setup/settings.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import { withSuperuser } from '../../host/machine/superuser.js';
+import { isRunning, startNotes } from '../../host/node/local-server.js';
 import { readModuleVersion, servesPools } from '../../postgres/upkeep/pool-module.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { findDataDirectory } from '../../process/data-directory.js';
@@ -10,14 +15,9 @@ import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { type HostPart, hostSetupSetting, parseHostSetup } from '../../settings/host-setup.js';
 import { wrongUsage } from '../../terminal/exit-codes.js';
 import { isSupervised } from '../../terminal/supervisor.js';
-import { originOf } from '../backup/config-text.js';
-import { archives, settingNames } from '../backup/settings.js';
-import type { SettingValues } from '../host/options.js';
-import { withSuperuser } from '../host/superuser.js';
 import type { FurtherBackups, SecretFlags } from '../host-setup/further-backups.js';
 import { type FurtherHost, nodeOnly, planFurtherHost } from '../host-setup/further-host.js';
 import { hasArchiver } from '../host-setup/host-plan.js';
-import { isRunning, startNotes } from '../node/local-server.js';
 import { isJoining } from './joining-mark.js';
 import { masterBackupFile } from './missing-setup.js';
 import type { PreparedJoin } from './preparation.js';

@@ -8,6 +8,25 @@ import { waitForVote } from '../../cluster/requests/vote-wait.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
 import { holdNames, type Quorum } from '../../core/model/types.js';
 import { isAutoList } from '../../core/replication/sync-plan.js';
+import { backupEnding } from '../../host/machine/marked-block.js';
+import { makeDataDirectory } from '../../host/machine/new-server.js';
+import { nodeRequestOf } from '../../host/machine/options.js';
+import { storePassword } from '../../host/machine/password.js';
+import { dryRunEnd, runStepsAs, type Step, showPlan } from '../../host/machine/plan.js';
+import { restartOwedText } from '../../host/node/gate-setting.js';
+import { endIdleWorker } from '../../host/node/idle-worker.js';
+import { isRunning, refuseRestartWithoutConsent, stopServer } from '../../host/node/local-server.js';
+import {
+  configurationStep,
+  installSteps,
+  register,
+  replicationHostSteps,
+  workerSteps,
+} from '../../host/node/node-steps.js';
+import { CopyDisplay } from '../../host/standby/copy-display.js';
+import { KeptWal } from '../../host/standby/kept-wal.js';
+import { copyStandby } from '../../host/standby/standby-copy.js';
+import { readReplayProgress, streamOn, untilStreaming } from '../../host/standby/streaming.js';
 import { readUntil } from '../../poll-until.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
@@ -22,26 +41,7 @@ import { formatBytes, printJson, printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
 import { parseBoolean } from '../../text/setting-values.js';
-import { backupEnding } from '../host/marked-block.js';
-import { makeDataDirectory } from '../host/new-server.js';
-import { nodeRequestOf } from '../host/options.js';
-import { storePassword } from '../host/password.js';
-import { dryRunEnd, runStepsAs, type Step, showPlan } from '../host/plan.js';
 import { type HostSteps, hostSetupJson } from '../host-setup/host-plan.js';
-import { restartOwedText } from '../node/gate-setting.js';
-import { endIdleWorker } from '../node/idle-worker.js';
-import { isRunning, refuseRestartWithoutConsent, stopServer } from '../node/local-server.js';
-import {
-  configurationStep,
-  installSteps,
-  register,
-  replicationHostSteps,
-  workerSteps,
-} from '../node/node-steps.js';
-import { CopyDisplay } from '../standby/copy-display.js';
-import { KeptWal } from '../standby/kept-wal.js';
-import { copyStandby } from '../standby/standby-copy.js';
-import { readReplayProgress, streamOn, untilStreaming } from '../standby/streaming.js';
 import { collationSteps } from './collations.js';
 import { configure } from './configuration.js';
 import { formerSlotSteps } from './former-slots.js';

@@ -1,12 +1,12 @@
 /** `pgkeeper join`: reads the files by which the master admits clients. */
 import pg from 'pg';
+import { isShownInFull, readRules, textOfRules } from '../../host/machine/hba-rules.js';
 import { type HbaRule, readFileRules } from '../../postgres/registry/hba.js';
 import { namedBy, type PathContent, type PathContents } from '../../process/authentication-files.js';
 import { formatLocation } from '../../settings/hba/rules.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { isIncludedName } from '../../text/authentication-lines.js';
-import { isShownInFull, readRules, textOfRules } from '../host/hba-rules.js';
 import { contentOnMaster } from './files.js';
 import type { JoinSource } from './source.js';
 

@@ -1,12 +1,12 @@
 /** `pgkeeper join`: takes over the memory settings that `init` has sized, and lowers them on a smaller host. */
 
 import { basename } from 'node:path';
+import { chosenNames, memoryOfServer } from '../../host/machine/memory-file.js';
+import type { SettingValues } from '../../host/machine/options.js';
 import type { FileEntry } from '../../process/configuration-file.js';
 import { fittedSizes, formatSizes, memoryFileName, memorySizes } from '../../settings/memory-sizes.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseInteger } from '../../text/setting-values.js';
-import { chosenNames, memoryOfServer } from '../host/memory-file.js';
-import type { SettingValues } from '../host/options.js';
 import type { MemoryPlan } from '../init/memory.js';
 import { lastValues } from './settings.js';
 import type { FileSetting } from './source.js';

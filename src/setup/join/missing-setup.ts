@@ -1,9 +1,16 @@
 /** `pgkeeper join`: finds what the other hosts have and this one lacks, with the command for each. */
+
+import { readHostConfig, readNodeConfig } from '../../backup/setup/config-file.js';
+import { formatConfig, originOf, parseConfig } from '../../backup/setup/config-text.js';
+import { isUsersConfig } from '../../backup/setup/decision.js';
+import { placeOf } from '../../backup/setup/local-host.js';
+import { archives, cloneCommand, setupLine } from '../../backup/setup/settings.js';
 import { withSession } from '../../cluster/connection/session.js';
 import { leadsHere } from '../../cluster/connection/this-host.js';
 import { readContents } from '../../cluster/polls/database-contents.js';
 import { searchTimeoutsMs } from '../../cluster/polls/move-facts.js';
 import { pollEach } from '../../cluster/polls/pool-poll.js';
+import { cloneCommandOf } from '../../host/standby/clone-command.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
 import { isOwnPool } from '../../postgres/upkeep/pool-login.js';
@@ -14,13 +21,7 @@ import { printStderr } from '../../terminal/output.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { extensionInstallLine } from '../../text/extension-packages.js';
-import { readHostConfig, readNodeConfig } from '../backup/config-file.js';
-import { formatConfig, originOf, parseConfig } from '../backup/config-text.js';
-import { isUsersConfig } from '../backup/decision.js';
-import { placeOf } from '../backup/local-host.js';
-import { archives, cloneCommand, setupLine } from '../backup/settings.js';
 import type { FurtherBackups } from '../host-setup/further-backups.js';
-import { cloneCommandOf } from '../standby/clone-command.js';
 import type { PreparedJoin } from './preparation.js';
 import { lastValues } from './settings.js';
 import { type JoinOptions, withPassword } from './source.js';

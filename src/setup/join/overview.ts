@@ -5,13 +5,13 @@
 import { spawnSync } from 'node:child_process';
 import { resolve } from 'node:path';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { isRoot } from '../../host/machine/owner.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import { startAs } from '../../process/run-command.js';
 import { workerLogin } from '../../process/worker-login.js';
 import { printStderr } from '../../terminal/output.js';
 import { runtimePath } from '../../terminal/runtime-path.js';
 import { oneLine } from '../../text/one-line.js';
-import { isRoot } from '../host/owner.js';
 import type { PreparedJoin } from './preparation.js';
 
 /** An element of `findings` in the JSON of `check`. */

@@ -7,6 +7,39 @@ import { replicationConninfo } from '../../core/detection/replication-host.js';
 import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isLoopback } from '../../core/formats/conninfo-rules.js';
 import { isSameName, parseStandbyNames } from '../../core/formats/standby-names.js';
+import {
+  accepts,
+  acceptsAtAll,
+  addressOfHost,
+  isOwnAddress,
+  listenAddressesFor,
+  replicationAddresses,
+  StandIn,
+} from '../../host/machine/address.js';
+import { refuseMissingDblink } from '../../host/machine/contrib.js';
+import { refuseForeignFile } from '../../host/machine/foreign-file.js';
+import { refuseOtherManagers } from '../../host/machine/one-manager.js';
+import { nodeRequestOf, type SettingValues } from '../../host/machine/options.js';
+import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from '../../host/machine/owner.js';
+import { refuseUnusablePassfile } from '../../host/machine/passfile-path.js';
+import { storedPassword } from '../../host/machine/password.js';
+import { refuseBadSettings, socketFolder, workerConninfo } from '../../host/machine/server-settings.js';
+import { isUnused } from '../../host/machine/unused-server.js';
+import { portInUse } from '../../host/machine/used-port.js';
+import { readInheritance } from '../../host/node/former-manager.js';
+import { type GatePlan, planGate } from '../../host/node/gate-setting.js';
+import {
+  directoryAt,
+  hbaFileOf,
+  identFileOf,
+  isRunning,
+  isStandby,
+  type LocalServer,
+  startNotes,
+} from '../../host/node/local-server.js';
+import { type CloneSource, cloneSource } from '../../host/standby/source.js';
+import { type CloneTarget, cloneTarget, formerNodesPort, programsFor } from '../../host/standby/target.js';
+import { planServices } from '../../host/units/services.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import type { PathContents } from '../../process/authentication-files.js';
 import { type FileEntry, lastValue } from '../../process/configuration-file.js';
@@ -26,40 +59,7 @@ import {
 import { Refusals } from '../../terminal/refusals.js';
 import { isSupervised } from '../../terminal/supervisor.js';
 import { oneLine } from '../../text/one-line.js';
-import {
-  accepts,
-  acceptsAtAll,
-  addressOfHost,
-  isOwnAddress,
-  listenAddressesFor,
-  replicationAddresses,
-  StandIn,
-} from '../host/address.js';
-import { refuseMissingDblink } from '../host/contrib.js';
-import { refuseForeignFile } from '../host/foreign-file.js';
-import { refuseOtherManagers } from '../host/one-manager.js';
-import { nodeRequestOf, type SettingValues } from '../host/options.js';
-import { ownerFor, refuseUnusableFolder, type ServerOwner, succeedsAs } from '../host/owner.js';
-import { refuseUnusablePassfile } from '../host/passfile-path.js';
-import { storedPassword } from '../host/password.js';
-import { refuseBadSettings, socketFolder, workerConninfo } from '../host/server-settings.js';
-import { isUnused } from '../host/unused-server.js';
-import { portInUse } from '../host/used-port.js';
 import { noSizing } from '../init/memory.js';
-import { readInheritance } from '../node/former-manager.js';
-import { type GatePlan, planGate } from '../node/gate-setting.js';
-import {
-  directoryAt,
-  hbaFileOf,
-  identFileOf,
-  isRunning,
-  isStandby,
-  type LocalServer,
-  startNotes,
-} from '../node/local-server.js';
-import { type CloneSource, cloneSource } from '../standby/source.js';
-import { type CloneTarget, cloneTarget, formerNodesPort, programsFor } from '../standby/target.js';
-import { planServices } from '../units/services.js';
 import { claimForCopy, noClaim } from './claim.js';
 import { hasContent, pathWithin } from './files.js';
 import { refuseNodeOfOtherCluster } from './former-node.js';

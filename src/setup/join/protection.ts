@@ -7,6 +7,8 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import { keywordOf } from '../../core/formats/conninfo.js';
+import type { SettingValues } from '../../host/machine/options.js';
+import type { ServerOwner } from '../../host/machine/owner.js';
 import { tokenFileName } from '../../http/token.js';
 import { readFileRules } from '../../postgres/registry/hba.js';
 import { contentHere, type PathContent } from '../../process/authentication-files.js';
@@ -16,8 +18,6 @@ import { namesOwnCertificate, namesThrowAwayCertificate } from '../../process/se
 import { parseListenAddress } from '../../settings/http.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { parseBoolean, parseInteger } from '../../text/setting-values.js';
-import type { SettingValues } from '../host/options.js';
-import type { ServerOwner } from '../host/owner.js';
 import { contentOnMaster, pathWithin } from './files.js';
 import { planHostCertificates } from './host-certificates.js';
 import type { FilePlan } from './rules.js';

@@ -1,5 +1,6 @@
 /** `pgkeeper join`: where the master's pg_hba.conf, pg_ident.conf and the files that they name go on this host. */
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import { backupEnding, withoutBlock } from '../../host/machine/marked-block.js';
 import {
   authenticationFilesHere,
   contentHere,
@@ -10,7 +11,6 @@ import { parseRuleLines } from '../../settings/hba/rules.js';
 import { maskRules } from '../../settings/hba/secrets.js';
 import { withoutSharedBlock } from '../../settings/hba/shared-block.js';
 import { type Reference, splitLogicalLines, withReferences } from '../../text/authentication-lines.js';
-import { backupEnding, withoutBlock } from '../host/marked-block.js';
 import { pathWithin } from './files.js';
 
 export interface RuleFiles {

@@ -1,13 +1,13 @@
 /** `pgkeeper join`: which settings of the master the new node takes over. Pure. */
 import { basename } from 'node:path';
+import type { SettingValues } from '../../host/machine/options.js';
+import { workersOverrides } from '../../host/machine/server-settings.js';
+import type { Limit } from '../../host/standby/limits.js';
 import type { FileEntry } from '../../process/configuration-file.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { setFileName } from '../../settings/cluster/set-file.js';
 import { isDefaultKeepalive } from '../../settings/keepalives.js';
 import { memoryFileName } from '../../settings/memory-sizes.js';
-import type { SettingValues } from '../host/options.js';
-import { workersOverrides } from '../host/server-settings.js';
-import type { Limit } from '../standby/limits.js';
 import type { FileSetting } from './source.js';
 
 /** Names, addresses and paths of one host, and what its worker manages. protection.ts deals with some files. */

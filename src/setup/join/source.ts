@@ -7,6 +7,8 @@ import { leadsHere } from '../../cluster/connection/this-host.js';
 import { refuseUnknownServer } from '../../cluster/requests/known-version.js';
 import { isUri, keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { isLoopback, isSocketHost } from '../../core/formats/conninfo-rules.js';
+import type { SetupOptions } from '../../host/machine/options.js';
+import { askPassword, givenPassword, workerRole } from '../../host/machine/password.js';
 import { isUnmetDemand } from '../../postgres/client/authentication.js';
 import { parseTarget } from '../../postgres/client/connect.js';
 import {
@@ -19,8 +21,6 @@ import { fileSettingNameSql } from '../../postgres/client/file-settings.js';
 import { textOfBytes } from '../../process/raw-text.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { wordOf } from '../../text/authentication-lines.js';
-import type { SetupOptions } from '../host/options.js';
-import { askPassword, givenPassword, workerRole } from '../host/password.js';
 
 export interface JoinOptions extends SetupOptions {
   readonly from: string;

@@ -1,11 +1,11 @@
 /** `init --from-patroni`: what becomes of the settings that all members share. Pure. */
 import { since } from '../../core/formats/postgres-versions.js';
 import { formatStandbyNames } from '../../core/formats/standby-names.js';
+import type { SettingValues } from '../../host/machine/options.js';
 import { type Section, sectionAt, textAt } from '../../process/managers/patroni-config.js';
 import { standbyNames } from '../../settings/cluster/names.js';
 import { formatBytes } from '../../text/bytes.js';
 import { parseBoolean, parseSize } from '../../text/setting-values.js';
-import type { SettingValues } from '../host/options.js';
 import type { ClusterFacts, Member } from './inspect.js';
 import { unknownDcsKeys } from './known-keys.js';
 import { lostCommands } from './member-verdict.js';

@@ -1,19 +1,19 @@
 /** `pgkeeper init --from-patroni`: makes Patroni's leader the first node, without a restart. */
 import { isIPv6 } from 'node:net';
+import { addressOfHost, defaultNetwork, isInNetwork } from '../../host/machine/address.js';
+import { nodeRequestOf } from '../../host/machine/options.js';
+import { ownerFor } from '../../host/machine/owner.js';
+import { dryRunEnd, showPlan } from '../../host/machine/plan.js';
+import { betterDefaults } from '../../host/machine/server-settings.js';
+import { withSuperuser } from '../../host/machine/superuser.js';
+import { directoryAt, isStandby } from '../../host/node/local-server.js';
 import { readDataMajor } from '../../process/data-version.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { addressOfHost, defaultNetwork, isInNetwork } from '../host/address.js';
-import { nodeRequestOf } from '../host/options.js';
-import { ownerFor } from '../host/owner.js';
-import { dryRunEnd, showPlan } from '../host/plan.js';
-import { betterDefaults } from '../host/server-settings.js';
-import { withSuperuser } from '../host/superuser.js';
 import { initJson, initSteps } from '../init/init.js';
 import { joinCommands } from '../init/join-commands.js';
 import { type InitOptions, prepareInit } from '../init/preparation.js';
 import { report } from '../init/report.js';
-import { directoryAt, isStandby } from '../node/local-server.js';
 import { clusterVerdict, isSynchronous, type LeaderFacts } from './cluster-verdict.js';
 import type { ClusterFacts, Inspection } from './inspect.js';
 import { memberVerdict } from './member-verdict.js';

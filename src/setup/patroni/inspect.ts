@@ -1,6 +1,8 @@
 /** `--from-patroni`: reads this member's configuration, and asks its Patroni about the cluster. It changes nothing. */
 import { existsSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { ownerFor } from '../../host/machine/owner.js';
+import { directoryToRead, isRunning } from '../../host/node/local-server.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { resolveDataPath } from '../../process/data-directory.js';
 import { removeEntry, replaceFile } from '../../process/files/durable.js';
@@ -17,8 +19,6 @@ import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { isSamePath } from '../../process/systemd/starting-units.js';
 import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
-import { ownerFor } from '../host/owner.js';
-import { directoryToRead, isRunning } from '../node/local-server.js';
 import { RestApi } from './rest-api.js';
 
 export interface Member {

@@ -1,18 +1,18 @@
 /** `pgkeeper join --from-patroni`: makes a standby of Patroni a node, without a restart. */
 
 import { formatConninfo, keywordOf } from '../../core/formats/conninfo.js';
+import { dryRunEnd, showPlan } from '../../host/machine/plan.js';
+import { directoryAt, isStandby } from '../../host/node/local-server.js';
+import { refuseMaskedUnit } from '../../host/units/services.js';
 import { lastValue } from '../../process/configuration-file.js';
 import { debianUnit } from '../../process/systemd/installed-units.js';
 import { nextStartFaults } from '../../settings/cluster/next-start.js';
 import { type ExitCode, exitCodes, refused, wrongUsage } from '../../terminal/exit-codes.js';
 import { passwordInFile } from '../../terminal/given-password.js';
 import { printJson, printStderr } from '../../terminal/output.js';
-import { dryRunEnd, showPlan } from '../host/plan.js';
 import { joinJson, planJoin, reportJoin, reportOwedRestart } from '../join/join.js';
 import { prepareJoin } from '../join/preparation.js';
 import type { JoinOptions } from '../join/source.js';
-import { directoryAt, isStandby } from '../node/local-server.js';
-import { refuseMaskedUnit } from '../units/services.js';
 import { isOn, isSynchronous, twoVotersLoss } from './cluster-verdict.js';
 import type { ClusterFacts, Inspection } from './inspect.js';
 import { memberVerdict } from './member-verdict.js';

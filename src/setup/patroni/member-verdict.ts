@@ -2,6 +2,7 @@
 import { isIPv6 } from 'node:net';
 import { resolve } from 'node:path';
 import { since } from '../../core/formats/postgres-versions.js';
+import type { SettingValues } from '../../host/machine/options.js';
 import {
   mergeSections,
   type Section,
@@ -10,7 +11,6 @@ import {
   valueAt,
 } from '../../process/managers/patroni-config.js';
 import { parseBoolean, parseQuantity } from '../../text/setting-values.js';
-import type { SettingValues } from '../host/options.js';
 import type { ClusterFacts, Inspection } from './inspect.js';
 import { changedKeys, copyMethodsOf, unknownFileKeys } from './known-keys.js';
 import { parseAddress } from './rest-api.js';

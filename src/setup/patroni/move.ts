@@ -1,7 +1,17 @@
 /** What `init --from-patroni` and `join --from-patroni` share: their options, the consent, and the steps around Patroni. */
 
 import { resolve } from 'node:path';
+import { s3Flags } from '../../backup/setup/s3-options.js';
 import { since } from '../../core/formats/postgres-versions.js';
+import {
+  nodeRequestOf,
+  type PatroniFacts,
+  type SettingValues,
+  type SetupOptions,
+} from '../../host/machine/options.js';
+import { ownerFor, succeedsAs } from '../../host/machine/owner.js';
+import { runStepsAs, type Step } from '../../host/machine/plan.js';
+import { directoryAt, type LocalServer } from '../../host/node/local-server.js';
 import { pollUntil } from '../../poll-until.js';
 import { asRootAsync, withRightsOf } from '../../process/change-user.js';
 import { resolveDataPath } from '../../process/data-directory.js';
@@ -18,11 +28,6 @@ import { CommandFailure, exitCodes, refused, wrongUsage } from '../../terminal/e
 import { printStderr } from '../../terminal/output.js';
 import { refusal } from '../../terminal/refusals.js';
 import { shellWord } from '../../text/shell-word.js';
-import { s3Flags } from '../backup/s3-options.js';
-import { nodeRequestOf, type PatroniFacts, type SettingValues, type SetupOptions } from '../host/options.js';
-import { ownerFor, succeedsAs } from '../host/owner.js';
-import { runStepsAs, type Step } from '../host/plan.js';
-import { directoryAt, type LocalServer } from '../node/local-server.js';
 import { isOn } from './cluster-verdict.js';
 import { type Inspection, inspectPatroni, removeRecord, writeRecord } from './inspect.js';
 import type { MemberContext } from './member-verdict.js';

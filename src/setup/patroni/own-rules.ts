@@ -2,17 +2,17 @@
 
 import { type Session, withSession } from '../../cluster/connection/session.js';
 import { withKeywords } from '../../core/formats/conninfo.js';
+import { ownerFor } from '../../host/machine/owner.js';
+import { withSuperuser } from '../../host/machine/superuser.js';
+import { directoryAt } from '../../host/node/local-server.js';
 import { readFileRules } from '../../postgres/registry/hba.js';
 import type { PathContents } from '../../process/authentication-files.js';
 import { superuserOf } from '../../process/managers/patroni-config.js';
 import { formatLocation, ruleOfRow, ruleText } from '../../settings/hba/rules.js';
 import { maskRules } from '../../settings/hba/secrets.js';
 import { maskedMessageOf } from '../../text/error-text.js';
-import { ownerFor } from '../host/owner.js';
-import { withSuperuser } from '../host/superuser.js';
 import { authenticationFiles } from '../join/master-rules.js';
 import { missingLines } from '../join/rules.js';
-import { directoryAt } from '../node/local-server.js';
 import type { Inspection } from './inspect.js';
 import type { Part } from './verdict.js';
 

@@ -8,6 +8,8 @@
 
 import { readlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { isRoot } from '../../host/machine/owner.js';
+import { systemctl, unitProperty } from '../../host/units/services.js';
 import { pollUntil } from '../../poll-until.js';
 import { makeFolder, removeEntry, replaceFile } from '../../process/files/durable.js';
 import { listPaths } from '../../process/files/lookup.js';
@@ -18,8 +20,6 @@ import { markedFiles, unitMark } from '../../process/systemd/installed-units.js'
 import { refused } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { shellWord } from '../../text/shell-word.js';
-import { isRoot } from '../host/owner.js';
-import { systemctl, unitProperty } from '../units/services.js';
 import { isOn } from './cluster-verdict.js';
 import type { Inspection } from './inspect.js';
 

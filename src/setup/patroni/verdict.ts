@@ -1,5 +1,5 @@
 /** What becomes of Patroni's configuration, as the operator sees it. Pure. */
-import type { SettingValues } from '../host/options.js';
+import type { SettingValues } from '../../host/machine/options.js';
 
 export interface Verdict {
   readonly settings: SettingValues;

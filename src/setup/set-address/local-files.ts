@@ -3,6 +3,8 @@ import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
 import { keywordOf } from '../../core/formats/conninfo.js';
+import { defaultNetwork, isInNetwork, isOwnAddress } from '../../host/machine/address.js';
+import { editFile, fileText, findBlock, withBlock } from '../../host/machine/marked-block.js';
 import { inHome } from '../../postgres/client/service-file.js';
 import { authenticationFilesHere } from '../../process/authentication-files.js';
 import { settingLine } from '../../process/configuration-change.js';
@@ -11,8 +13,6 @@ import type { DataDirectory } from '../../process/data-directory.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { refused } from '../../terminal/exit-codes.js';
 import { parseList } from '../../text/setting-values.js';
-import { defaultNetwork, isInNetwork, isOwnAddress } from '../host/address.js';
-import { editFile, fileText, findBlock, withBlock } from '../host/marked-block.js';
 
 /** A correction that was planned, and is made only when all checks have passed. */
 export interface Edit {

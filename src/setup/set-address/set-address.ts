@@ -15,6 +15,7 @@ import { awaitLocalWorker } from '../../cluster/requests/starting-workers.js';
 import { pauseOf } from '../../core/model/plan.js';
 import { replicaNamed } from '../../core/model/replicas.js';
 import { holdNames, type Registry } from '../../core/model/types.js';
+import { checkedNetwork } from '../../host/machine/address.js';
 import { proveAddress, readServerState, type ServerState } from '../../postgres/reports/address-proof.js';
 import { isMembershipSettled } from '../../postgres/upkeep/addresses.js';
 import {
@@ -40,7 +41,6 @@ import { parseTimeout } from '../../terminal/timeout-option.js';
 import { messageOf } from '../../text/error-text.js';
 import { howTo } from '../../text/platform-advice.js';
 import { staleProxyAdvice } from '../../text/proxy-advice.js';
-import { checkedNetwork } from '../host/address.js';
 import { changesFor, namesIn, parseRequestedAddresses, type RequestedAddresses } from './arguments.js';
 import { type Edit, hbaEdits, listenEdits, oldMentions, resolveAddresses } from './local-files.js';
 

@@ -11,6 +11,11 @@ import { keywordOf, withKeywords } from '../../core/formats/conninfo.js';
 import { slotPrefix } from '../../core/formats/slot-names.js';
 import { isSameName, parseStandbyNames } from '../../core/formats/standby-names.js';
 import { replicaNamed } from '../../core/model/replicas.js';
+import type { ServerOwner } from '../../host/machine/owner.js';
+import { workerRole } from '../../host/machine/password.js';
+import type { Step } from '../../host/machine/plan.js';
+import { settingsInBlock } from '../../host/machine/server-settings.js';
+import { migrationAs } from '../../host/machine/superuser.js';
 import { pollUntil } from '../../poll-until.js';
 import { configuredStandbyNamesSql } from '../../postgres/client/file-settings.js';
 import { migrateDown } from '../../postgres/registry/migrations.js';
@@ -21,11 +26,6 @@ import { readSlotMemory } from '../../process/slot-memory.js';
 import { CommandFailure, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { mayStillRun } from '../../text/forced-advice.js';
-import type { ServerOwner } from '../host/owner.js';
-import { workerRole } from '../host/password.js';
-import type { Step } from '../host/plan.js';
-import { settingsInBlock } from '../host/server-settings.js';
-import { migrationAs } from '../host/superuser.js';
 import { type RegisteredNode, registeredReplicas } from '../join/source.js';
 
 export interface Membership {

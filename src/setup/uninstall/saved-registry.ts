@@ -3,11 +3,11 @@
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
+import { isRoot, type ServerOwner } from '../../host/machine/owner.js';
 import { authorityRemoval } from '../../postgres/upkeep/authority.js';
 import { poolLoginRemoval, readPoolPassword } from '../../postgres/upkeep/pool-login.js';
 import { withRightsOfAsync } from '../../process/change-user.js';
 import { flushAsync } from '../../process/files/durable-async.js';
-import { isRoot, type ServerOwner } from '../host/owner.js';
 
 const rowsAtOnce = 2000;
 

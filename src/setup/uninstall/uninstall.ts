@@ -9,6 +9,21 @@ import { leavingWarnings, uninstallWarnings } from '../../cluster/diagnosis/subj
 import { tryLogicalPoll } from '../../cluster/polls/logical-poll.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { noArchiveFile } from '../../core/formats/restore-command.js';
+import { editFile, withoutBlock } from '../../host/machine/marked-block.js';
+import { isRoot, ownerFor } from '../../host/machine/owner.js';
+import { dryRunEnd, runStepsAs, type Step, showPlan } from '../../host/machine/plan.js';
+import { removeFromAutoConf } from '../../host/machine/server-settings.js';
+import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { removeGuardFromFiles } from '../../host/node/archive-guard.js';
+import { removeGateFromFiles } from '../../host/node/gate-setting.js';
+import { directoryAt, hbaFileOf, isRunning } from '../../host/node/local-server.js';
+import {
+  bypassedUnit,
+  type InstalledServices,
+  installedServices,
+  removeServices,
+  systemctl,
+} from '../../host/units/services.js';
 import { disarmGate } from '../../postgres/voting/gate-link.js';
 import { asRoot, asRootAsync } from '../../process/change-user.js';
 import { lastValue } from '../../process/configuration-file.js';
@@ -28,21 +43,6 @@ import { confirm } from '../../terminal/confirmation.js';
 import { type ExitCode, exitCodes, refused } from '../../terminal/exit-codes.js';
 import { printJson, printStderr } from '../../terminal/output.js';
 import { parseTimeout } from '../../terminal/timeout-option.js';
-import { editFile, withoutBlock } from '../host/marked-block.js';
-import { isRoot, ownerFor } from '../host/owner.js';
-import { dryRunEnd, runStepsAs, type Step, showPlan } from '../host/plan.js';
-import { removeFromAutoConf } from '../host/server-settings.js';
-import { type Login, withSuperuser } from '../host/superuser.js';
-import { removeGuardFromFiles } from '../node/archive-guard.js';
-import { removeGateFromFiles } from '../node/gate-setting.js';
-import { directoryAt, hbaFileOf, isRunning } from '../node/local-server.js';
-import {
-  bypassedUnit,
-  type InstalledServices,
-  installedServices,
-  removeServices,
-  systemctl,
-} from '../units/services.js';
 import { programLeftovers } from './installed-programs.js';
 import { leavingSteps, type Membership, readMembership, resetReplication, waitOrFail } from './leaving.js';
 import { poolLeftovers, savedRegistryIn, saveRegistry, witnessLeftovers } from './saved-registry.js';

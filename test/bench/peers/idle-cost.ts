@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type pg from 'pg';
-import { checkEveryMs } from '../../../src/daemon/jobs/findings/check-watch.js';
+import { checkEveryMs } from '../../../src/check/check-watch.js';
 import { serverProcesses } from '../../../src/process/processes.js';
 import { costOf, type ProcessCost } from '../../../src/testbed/process-cost.js';
 import type { TestServer } from '../../../src/testbed/server.js';

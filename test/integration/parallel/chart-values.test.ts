@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { sessionsPerPool } from '../../../src/proxy/pool-limits.js';
+import { sessionsPerPool } from '../../../src/proxy/files/pool-limits.js';
 import { misspeltVariables } from '../../../src/settings/misspellings.js';
 import {
   chart,

@@ -15,12 +15,12 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
+import { archiveCommand } from '../../../src/backup/setup/settings.js';
+import { ownerFor } from '../../../src/host/machine/owner.js';
+import { directoryAt } from '../../../src/host/node/local-server.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { runProgram } from '../../../src/process/run-command.js';
-import { archiveCommand } from '../../../src/setup/backup/settings.js';
-import { ownerFor } from '../../../src/setup/host/owner.js';
 import { hasNoClients } from '../../../src/setup/host-setup/client-networks.js';
-import { directoryAt } from '../../../src/setup/node/local-server.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';
 import {

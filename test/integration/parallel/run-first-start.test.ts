@@ -4,9 +4,9 @@ import { chmodSync, existsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before } from 'node:test';
 import { gzipSync } from 'node:zlib';
+import { isVacant } from '../../../src/host/machine/new-server.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { fallbackLogFiles } from '../../../src/process/log-file.js';
-import { isVacant } from '../../../src/setup/host/new-server.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { RunCluster } from '../../support/run-cluster.js';
 

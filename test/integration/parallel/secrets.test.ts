@@ -10,7 +10,7 @@ import { after, before, describe } from 'node:test';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { fetchPoolPassword } from '../../../src/postgres/upkeep/pool-login.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
-import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
+import { passwordInUserlist } from '../../../src/proxy/files/pgbouncer-ini.js';
 import { definitions } from '../../../src/settings/settings.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';

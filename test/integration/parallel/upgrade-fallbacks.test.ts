@@ -15,10 +15,10 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe } from 'node:test';
+import { ownerFor } from '../../../src/host/machine/owner.js';
 import { withClient } from '../../../src/postgres/client/connect.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
-import { ownerFor } from '../../../src/setup/host/owner.js';
 import { until } from '../../../src/testbed/until.js';
 import { workFolderOf } from '../../../src/upgrade/host/folders.js';
 import { privatePort } from '../../../src/upgrade/host/private-server.js';

@@ -16,9 +16,9 @@ import {
 import { type AddressInfo, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, describe } from 'node:test';
+import { ownerFor } from '../../../src/host/machine/owner.js';
 import { makeFolder } from '../../../src/process/copy/kept-files.js';
 import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
-import { ownerFor } from '../../../src/setup/host/owner.js';
 import { newIn, oldIn } from '../../../src/upgrade/host/folders.js';
 import {
   createNewCluster,

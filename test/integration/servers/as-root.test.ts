@@ -18,6 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { succeedsAs } from '../../../src/host/machine/owner.js';
 import { passwordFromFile } from '../../../src/postgres/client/passfile.js';
 import { useSecretFileOpener } from '../../../src/postgres/client/secret-files.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
@@ -27,7 +28,6 @@ import { readFileOrEmpty } from '../../../src/process/read-file-or-empty.js';
 import { workerPid } from '../../../src/process/single-worker.js';
 import { loadSettings } from '../../../src/settings/load.js';
 import type { SettingEntry } from '../../../src/settings/sources.js';
-import { succeedsAs } from '../../../src/setup/host/owner.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { withSession } from '../../../src/cluster/connection/session.js';
-import { disconnectForeignServers } from '../../../src/setup/restore/foreign-servers.js';
+import { disconnectForeignServers } from '../../../src/restore/recovery/foreign-servers.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 
 const servers = new RegistryServers();

@@ -4,13 +4,13 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import pg from 'pg';
+import { readRules } from '../../../src/host/machine/hba-rules.js';
 import { reloadServer } from '../../../src/postgres/registry/cluster-settings.js';
 import { readHbaServer, storeRules } from '../../../src/postgres/registry/hba.js';
 import { overridingLocation, readHbaFile, replaceHbaFile } from '../../../src/settings/hba/hba-file.js';
 import type { HbaVerdict } from '../../../src/settings/hba/report.js';
 import { withSharedBlock } from '../../../src/settings/hba/shared-block.js';
 import { validateRules } from '../../../src/settings/hba/validate.js';
-import { readRules } from '../../../src/setup/host/hba-rules.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 
 const servers = new RegistryServers();

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import type pg from 'pg';
 import { sampleLag } from '../../../src/daemon/jobs/lag-sampler.js';
-import { Warnings } from '../../../src/daemon/jobs/warnings.js';
+import { Warnings } from '../../../src/jobs/warnings.js';
 import { type MasterChange, readHistory } from '../../../src/postgres/registry/history.js';
 import {
   maintainLagHistory,

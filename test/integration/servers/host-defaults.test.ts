@@ -1,8 +1,8 @@
 /** `init`, `join` and `password show` without -D and --name, and the memory settings, on hosts with Debian's servers. */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
+import { succeedsAs } from '../../../src/host/machine/owner.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
-import { succeedsAs } from '../../../src/setup/host/owner.js';
 import { shellWord } from '../../../src/terminal/command-advice.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';

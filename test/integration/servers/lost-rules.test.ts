@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { ruleFindings } from '../../../src/cli/commands/check/missing/rules.js';
+import { ruleFindings } from '../../../src/check/missing/rules.js';
 import { RegistryServers } from '../../support/registry-servers.js';
 
 const servers = new RegistryServers();

@@ -14,6 +14,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, type TestContext, test } from 'node:test';
+import { createServer } from '../../../src/host/machine/new-server.js';
+import { ownerFor } from '../../../src/host/machine/owner.js';
+import { betterDefaults } from '../../../src/host/machine/server-settings.js';
 import { readIdentity } from '../../../src/process/control-file.js';
 import { type CopyRequest, copyFrom } from '../../../src/process/copy/base-copy.js';
 import { settleDataDirectory } from '../../../src/process/copy/kept-files.js';
@@ -28,9 +31,6 @@ import {
 } from '../../../src/process/copy/unfinished-data.js';
 import { findPostgres } from '../../../src/process/find-postgres.js';
 import { runProgram } from '../../../src/process/run-command.js';
-import { createServer } from '../../../src/setup/host/new-server.js';
-import { ownerFor } from '../../../src/setup/host/owner.js';
-import { betterDefaults } from '../../../src/setup/host/server-settings.js';
 import { makeTestFolder } from '../../../src/testbed/cluster.js';
 import { freePort } from '../../../src/testbed/free-port.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';

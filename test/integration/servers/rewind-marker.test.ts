@@ -4,10 +4,10 @@ import assert from 'node:assert/strict';
 import { chmodSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { ownerFor } from '../../../src/host/machine/owner.js';
 import { withRightsOfAsync } from '../../../src/process/change-user.js';
 import { rewindTo } from '../../../src/process/copy/rewind.js';
 import { readUnfinished, unfinishedPaths } from '../../../src/process/copy/unfinished-data.js';
-import { ownerFor } from '../../../src/setup/host/owner.js';
 import { installation, RegistryServers } from '../../support/registry-servers.js';
 
 const servers = new RegistryServers();

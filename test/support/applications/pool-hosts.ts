@@ -8,7 +8,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { areLookupsPaused } from '../../../src/postgres/upkeep/pool-closure.js';
 import { poolRole } from '../../../src/postgres/upkeep/pool-login.js';
-import { passwordInUserlist } from '../../../src/proxy/pgbouncer-ini.js';
+import { passwordInUserlist } from '../../../src/proxy/files/pgbouncer-ini.js';
 import { makeTestFolder, type TestCluster, type TestNode } from '../../../src/testbed/cluster.js';
 import { freshFolder } from '../../../src/testbed/owned-folder.js';
 import { until } from '../../../src/testbed/until.js';

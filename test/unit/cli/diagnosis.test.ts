@@ -3,16 +3,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { refuseMaintenance } from '../../../src/cli/commands/failover.js';
-import { diagnose, findingsFor, troublesOf } from '../../../src/cluster/diagnosis/diagnose.js';
 import { warningText } from '../../../src/cluster/diagnosis/finding.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { handoverTarget } from '../../../src/cluster/diagnosis/moves/handover.js';
 import { predictSwitchover, switchoverLosses } from '../../../src/cluster/diagnosis/moves/switchover.js';
-import { publishedDiagnosis } from '../../../src/cluster/diagnosis/published.js';
 import { verdictFindings } from '../../../src/cluster/diagnosis/subjects/failover.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { diagnose, findingsFor, troublesOf } from '../../../src/diagnosis/diagnose.js';
+import { publishedDiagnosis } from '../../../src/diagnosis/published.js';
 import { clusterOf, gone, registry } from '../../support/cluster-polls.js';
 
 const lost = { failure: gone };

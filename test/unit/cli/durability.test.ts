@@ -5,9 +5,9 @@ import { test } from 'node:test';
 import { failoverJson } from '../../../src/cli/commands/failover.js';
 import { forecastOf } from '../../../src/cluster/diagnosis/forecast/forecast.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
-import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { durabilityFindings } from '../../../src/cluster/diagnosis/subjects/durability.js';
 import { holdNames } from '../../../src/core/model/types.js';
+import { statusOf } from '../../../src/diagnosis/status.js';
 import { classifyFailure } from '../../../src/postgres/client/failure.js';
 import {
   type Durability,

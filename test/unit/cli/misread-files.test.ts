@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { tokenFileFindings } from '../../../src/cli/commands/check/token-file.js';
+import { parseSecrets } from '../../../src/backup/setup/s3-options.js';
+import { tokenFileFindings } from '../../../src/check/token-file.js';
 import { parseChanges } from '../../../src/cli/commands/set/arguments.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
 import { givenTextProblems } from '../../../src/settings/hba/text-problems.js';
 import { unknownNameTexts } from '../../../src/settings/hba/unknown-names.js';
-import { parseSecrets } from '../../../src/setup/backup/s3-options.js';
 import { lastingPasswordInFile, passwordInFile } from '../../../src/terminal/given-password.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'misread-'));

@@ -2,17 +2,17 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicaSettingFindings } from '../../../src/cli/commands/check/replicas.js';
+import { replicaSettingFindings } from '../../../src/check/replicas.js';
 import { statusLines } from '../../../src/cli/commands/status/status.js';
 import { replicaLimitFindings } from '../../../src/cluster/diagnosis/prerequisites/limits.js';
 import { findingsOfServer } from '../../../src/cluster/diagnosis/prerequisites/server.js';
-import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { replicaTroubles } from '../../../src/cluster/diagnosis/subjects/replicas.js';
 import { answered, type ClusterPoll, type ReplicaPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
 import type { Observation } from '../../../src/core/model/types.js';
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
 import { patroniCluster } from '../../../src/daemon/http/patroni-cluster.js';
+import { statusOf } from '../../../src/diagnosis/status.js';
 import { rowsForReplica } from '../../../src/settings/cluster/replica-values.js';
 import { unappliedRows } from '../../../src/settings/cluster/set-file.js';
 import { delayOf } from '../../../src/setup/join/replica.js';

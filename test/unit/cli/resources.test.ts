@@ -1,9 +1,9 @@
 /** A resource that runs out gives one warning, which names its users. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { diagnose, findingsFor, troublesOf } from '../../../src/cluster/diagnosis/diagnose.js';
 import type { ResourceUse } from '../../../src/cluster/polls/resource-use.js';
 import type { Answered } from '../../../src/cluster/polls/server-poll.js';
+import { diagnose, findingsFor, troublesOf } from '../../../src/diagnosis/diagnose.js';
 import type { LowDisk } from '../../../src/postgres/reports/low-disk.js';
 import { parseWorkerReport, reportComment } from '../../../src/postgres/reports/worker-report.js';
 import { clusterOf } from '../../support/cluster-polls.js';

@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { statusLines } from '../../../src/cli/commands/status/status.js';
-import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { type ClusterPoll, isSameNode } from '../../../src/cluster/polls/cluster-poll.js';
 import { parseLsn } from '../../../src/core/formats/lsn.js';
+import { statusOf } from '../../../src/diagnosis/status.js';
 import { parseState } from '../../../src/text/worker-state.js';
 import { clusterOf, gone, noObstacles, voterOf } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';

@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { formatLines as explainLines } from '../../../src/cli/commands/explain.js';
 import { formatLines as failoverLines } from '../../../src/cli/commands/failover.js';
-import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
-import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { type ClusterPoll, nodeOf } from '../../../src/cluster/polls/cluster-poll.js';
 import type { Registry } from '../../../src/core/model/types.js';
+import { diagnose } from '../../../src/diagnosis/diagnose.js';
+import { statusOf } from '../../../src/diagnosis/status.js';
 import { clusterOf, gone, type NodeChanges, voterOf } from '../../support/cluster-polls.js';
 import { explained } from '../../support/diagnosis.js';
 

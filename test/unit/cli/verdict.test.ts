@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { explanationOf, formatLines } from '../../../src/cli/commands/explain.js';
-import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
 import { predictFailover } from '../../../src/cluster/diagnosis/moves/failover.js';
 import { missingRightFindings } from '../../../src/cluster/diagnosis/prerequisites/role.js';
-import { publishedDiagnosis, troublesWithVerdict } from '../../../src/cluster/diagnosis/published.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import { recordIn, type UnreadFact } from '../../../src/cluster/polls/read-failure.js';
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
+import { diagnose } from '../../../src/diagnosis/diagnose.js';
+import { publishedDiagnosis, troublesWithVerdict } from '../../../src/diagnosis/published.js';
 import {
   parseWorkerReport,
   reportComment,

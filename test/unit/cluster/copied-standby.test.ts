@@ -1,9 +1,9 @@
 /** What `status` and `check` show while another server streams under the name of a node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import { answered } from '../../../src/cluster/polls/cluster-poll.js';
 import type { Lsn } from '../../../src/core/formats/lsn.js';
+import { statusOf } from '../../../src/diagnosis/status.js';
 import { clusterOf } from '../../support/cluster-polls.js';
 import { checked } from '../../support/diagnosis.js';
 

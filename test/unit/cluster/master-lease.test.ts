@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { standbyNamed } from '../../../src/cli/commands/failover.js';
-import { diagnose } from '../../../src/cluster/diagnosis/diagnose.js';
 import { masterProblem } from '../../../src/cluster/diagnosis/moves/readiness.js';
 import { predictSwitchover } from '../../../src/cluster/diagnosis/moves/switchover.js';
 import { workerGraceFindings } from '../../../src/cluster/diagnosis/prerequisites/worker-grace.js';
-import { publishedDiagnosis } from '../../../src/cluster/diagnosis/published.js';
-import { statusOf } from '../../../src/cluster/diagnosis/status.js';
 import type { ClusterPoll } from '../../../src/cluster/polls/cluster-poll.js';
 import type { Registry } from '../../../src/core/model/types.js';
 import { overviewOf } from '../../../src/daemon/http/dashboard/overview.js';
+import { diagnose } from '../../../src/diagnosis/diagnose.js';
+import { publishedDiagnosis } from '../../../src/diagnosis/published.js';
+import { statusOf } from '../../../src/diagnosis/status.js';
 import { clusterOf, type NodeChanges, voterOf } from '../../support/cluster-polls.js';
 import { checked, explained } from '../../support/diagnosis.js';
 import { inUse, withPermit } from '../../support/permit-polls.js';

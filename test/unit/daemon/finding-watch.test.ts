@@ -1,10 +1,10 @@
 /** Which worker announces a finding, and what it does when nobody can examine the cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withStanding } from '../../../src/check/check-watch.js';
 import { nodeAtPool } from '../../../src/cluster/polls/pool-poll.js';
 import type { Voter } from '../../../src/core/model/types.js';
 import type { NodeView } from '../../../src/core/node-view.js';
-import { withStanding } from '../../../src/daemon/jobs/findings/check-watch.js';
 import { FindingWatch } from '../../../src/daemon/jobs/findings/finding-watch.js';
 import type { PublishedDiagnosis } from '../../../src/postgres/reports/diagnosis-file.js';
 import { masterView, standbyView } from '../../support/hook-fixtures.js';

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
 import type pg from 'pg';
-import { type Job, type Next, Scheduler } from '../../../src/daemon/jobs/scheduler.js';
-import { SharedSession } from '../../../src/daemon/jobs/shared-session.js';
-import { Warnings } from '../../../src/daemon/jobs/warnings.js';
+import { type Job, type Next, Scheduler } from '../../../src/jobs/scheduler.js';
+import { SharedSession } from '../../../src/jobs/shared-session.js';
+import { Warnings } from '../../../src/jobs/warnings.js';
 import { KeptSession } from '../../../src/postgres/client/kept-session.js';
 
 const stepMs = 50;

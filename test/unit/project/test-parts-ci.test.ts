@@ -74,9 +74,9 @@ test('new files do not prolong the run, and displace none that always runs', () 
 
 test('a change selects its test, the tests of its folder, or the mutations', () => {
   for (const commit of ['a', 'b', 'c']) {
-    assertChosen(choose(commit, ['test/faults/cuts.test.ts', 'src/proxy/any.ts']), [
+    assertChosen(choose(commit, ['test/faults/cuts.test.ts', 'src/cli/commands/clone/any.ts']), [
       'faults/cuts',
-      'integration/parallel/haproxy',
+      'integration/parallel/clone',
     ]);
     assertChosen(choose(commit, ['src/core/any.ts']), ['simulation/mutations', 'simulation/rules-taken-out']);
   }

@@ -119,7 +119,8 @@ test('the lists of files and of folders name only what exists', () => {
 });
 
 test('--changed takes the tests of the innermost folder, a changed test, and the users of a support file', () => {
-  assert.deepEqual(testsOf('src/setup/restore/restore.ts'), ['integration/parallel/from-backup']);
+  assert.deepEqual(testsOf('src/setup/set-address/arguments.ts'), ['integration/parallel/new-addresses']);
+  assert.ok(testsOf('src/restore/copy/open.ts').includes('integration/parallel/restore/from-backup'));
   assert.deepEqual(testsOf('test/faults/cuts.test.ts'), ['faults/cuts']);
   assert.ok(testsOf('test/support/small-wal-disks.ts').includes('integration/parallel/wal-room'));
   assert.deepEqual(testsOf('src/core/SPEC.md'), []);

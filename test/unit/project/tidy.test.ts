@@ -41,6 +41,9 @@ test('files are named in kebab-case and begin with a head comment', () => {
 });
 
 const belowTerminal = ['settings', 'process', 'postgres', 'http', '.', 'text', 'core'];
+/** Each of these may import from those before it. */
+const upperFolders =
+  'terminal cluster jobs upgrade host proxy backup setup restore diagnosis check daemon run cli'.split(' ');
 
 /** Folder of src -> folders it may import from; '.' stands for the files right in src. */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
@@ -53,25 +56,12 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   process: ['process', 'postgres', '.', 'text', 'core'],
   settings: ['settings', 'process', 'postgres', '.', 'text', 'core'],
   testbed: ['testbed', 'process', 'postgres', '.', 'text', 'core'],
-  terminal: ['terminal', ...belowTerminal],
-  cluster: ['cluster', 'terminal', ...belowTerminal],
-  proxy: ['proxy', 'cluster', 'terminal', ...belowTerminal],
-  upgrade: ['upgrade', 'cluster', 'terminal', ...belowTerminal],
-  setup: ['setup', 'proxy', 'upgrade', 'cluster', 'terminal', ...belowTerminal],
-  daemon: ['daemon', 'proxy', 'upgrade', 'cluster', 'terminal', 'worker', ...belowTerminal],
-  run: ['run', 'proxy', 'setup', 'cluster', 'terminal', ...belowTerminal],
-  cli: [
-    'cli',
-    'proxy',
-    'run',
-    'daemon',
-    'setup',
-    'upgrade',
-    'cluster',
-    'terminal',
-    'testbed',
-    ...belowTerminal,
-  ],
+  ...Object.fromEntries(
+    upperFolders.map((folder, i) => [
+      folder,
+      [...belowTerminal, 'worker', 'testbed', ...upperFolders.slice(0, i + 1)],
+    ]),
+  ),
 };
 
 /** Inside these folders, a layer imports only from itself and from those before it; '.' stands for the loose files. */
@@ -82,10 +72,11 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   postgres: 'client registry voting upkeep reports'.split(' '),
   cluster: 'connection polls diagnosis requests .'.split(' '),
   upgrade: 'host worker command'.split(' '),
-  setup:
-    'standby host units node backup proxy host-setup init join patroni restore restore-copy set-address install-units uninstall'.split(
-      ' ',
-    ),
+  host: 'standby machine units node'.split(' '),
+  proxy: 'files config uri findings checks jobs .'.split(' '),
+  backup: 'sql setup commands findings checks jobs .'.split(' '),
+  setup: 'host-setup init join patroni set-address install-units uninstall'.split(' '),
+  restore: 'recovery copy checks jobs .'.split(' '),
   daemon: 'hooks http jobs .'.split(' '),
   cli: 'commands .'.split(' '),
 };
@@ -220,16 +211,16 @@ const otherWrites: Readonly<Record<string, string>> = {
   // It writes in place, and syncs.
   'src/process/fork-segment.ts': 'open',
   // These write nothing that is needed after a boot.
-  'src/setup/restore-copy/command.ts': 'writeFile',
+  'src/restore/copy/command.ts': 'writeFile',
   'src/setup/install-units/install-units.ts': 'mkdir rm writeFile',
-  'src/setup/host/server-settings.ts': 'mkdtemp rm writeFile',
-  'src/setup/proxy/files.ts': 'mkdtemp',
+  'src/host/machine/server-settings.ts': 'mkdtemp rm writeFile',
+  'src/proxy/config/files.ts': 'mkdtemp',
   'src/process/certificates.ts': 'mkdtemp rm writeFile',
-  'src/setup/proxy/install/validate.ts': 'mkdtemp',
+  'src/proxy/config/install/validate.ts': 'mkdtemp',
   'src/run/own-certificate.ts': 'chmod',
   'src/run/followed-log.ts': 'open',
   'src/run/volume-lock.ts': 'open',
-  'src/process/backup-process.ts': 'open',
+  'src/backup/jobs/backup-process.ts': 'open',
   'src/run/pool/closed-mark.ts': 'rm writeFile',
   'src/run/pool/run-pool.ts': 'mkdtemp rm writeFile',
   'src/terminal/password-prompt.ts': 'open',
@@ -241,7 +232,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/process/systemd/server-unit.ts': 'rm writeFile',
   'src/settings/cluster/scratch-directory.ts': 'chown copyFile mkdir mkdtemp rm writeFile',
   // The worker writes it again after a power cut, and may not replace it.
-  'src/daemon/jobs/pool-closing/userlist-repair.ts': 'writeFile',
+  'src/proxy/jobs/userlist-repair.ts': 'writeFile',
   // A kill or a stop must not wait for the disk. The fence flushes standby.signal afterwards.
   'src/process/configuration-change.ts': 'fchown open',
   // These fill a copy, which is flushed as a whole before it counts.
@@ -265,7 +256,7 @@ const otherWrites: Readonly<Record<string, string>> = {
   'src/settings/cluster/set-file.ts': 'open',
   // These change only an owner or a mode. A flush of that folder follows.
   'src/run/boot.ts': 'chmod',
-  'src/setup/host/owner.ts': 'fchmod fchown lchown open',
+  'src/host/machine/owner.ts': 'fchmod fchown lchown open',
 };
 
 test('whatever must survive a power cut is written through src/process/files', () => {

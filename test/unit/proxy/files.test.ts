@@ -1,18 +1,22 @@
 /** The files of HAProxy and PgBouncer, and what client rules mean behind them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { requestOf } from '../../../src/proxy/config/options.js';
 import {
   missingClientRules,
   missingPoolRules,
   type RuleFacts,
   requiresTls,
   ruleWarnings,
-} from '../../../src/proxy/client-rules.js';
-import { deployFiles } from '../../../src/proxy/deploy-files.js';
-import { type HaproxyPlan, haproxyCfg } from '../../../src/proxy/haproxy-cfg.js';
-import { formatUserlist, passwordInUserlist, tooOldPgBouncer } from '../../../src/proxy/pgbouncer-ini.js';
+} from '../../../src/proxy/files/client-rules.js';
+import { deployFiles } from '../../../src/proxy/files/deploy-files.js';
+import { type HaproxyPlan, haproxyCfg } from '../../../src/proxy/files/haproxy-cfg.js';
+import {
+  formatUserlist,
+  passwordInUserlist,
+  tooOldPgBouncer,
+} from '../../../src/proxy/files/pgbouncer-ini.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
-import { requestOf } from '../../../src/setup/proxy/options.js';
 import { shippedConfig } from '../../support/shipped-config.js';
 
 const nodeAt = (name: string, host: string) => ({

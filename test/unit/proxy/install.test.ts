@@ -15,15 +15,15 @@ import {
   proxyDropIn,
 } from '../../../src/process/systemd/proxy-units.js';
 import { splitWords } from '../../../src/process/systemd/unit-definitions.js';
-import { formatUserlist } from '../../../src/proxy/pgbouncer-ini.js';
-import { entryHostFor, sessionLimitIn } from '../../../src/proxy/pool-limits.js';
-import { hasLoaded, iniSettings, settingsNeedingRestart } from '../../../src/proxy/pool-reload.js';
-import { planFiles } from '../../../src/setup/proxy/files.js';
-import type { Inspection } from '../../../src/setup/proxy/inspect.js';
-import { chooseBind } from '../../../src/setup/proxy/install/own-address.js';
-import { parseUnit, readsOnly } from '../../../src/setup/proxy/install/units.js';
-import { requestOf } from '../../../src/setup/proxy/options.js';
-import type { Saved } from '../../../src/setup/proxy/saved-options.js';
+import { planFiles } from '../../../src/proxy/config/files.js';
+import type { Inspection } from '../../../src/proxy/config/inspect.js';
+import { chooseBind } from '../../../src/proxy/config/install/own-address.js';
+import { parseUnit, readsOnly } from '../../../src/proxy/config/install/units.js';
+import { requestOf } from '../../../src/proxy/config/options.js';
+import type { Saved } from '../../../src/proxy/config/saved-options.js';
+import { formatUserlist } from '../../../src/proxy/files/pgbouncer-ini.js';
+import { entryHostFor, sessionLimitIn } from '../../../src/proxy/files/pool-limits.js';
+import { hasLoaded, iniSettings, settingsNeedingRestart } from '../../../src/proxy/files/pool-reload.js';
 import { programLeftovers } from '../../../src/setup/uninstall/installed-programs.js';
 
 const fresh: Saved = { options: {}, hashes: {}, formerHashes: [], installation: null };

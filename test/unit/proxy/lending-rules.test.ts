@@ -6,8 +6,8 @@ import {
   formatAddressList,
   nextAddressList,
   parseAddressList,
-} from '../../../src/proxy/address-list.js';
-import { lendingRules, type ServerRules } from '../../../src/proxy/lending-rules.js';
+} from '../../../src/proxy/files/address-list.js';
+import { lendingRules, type ServerRules } from '../../../src/proxy/files/lending-rules.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
 
 const proxy = '10.0.0.1';

@@ -1,11 +1,11 @@
 /** The decisions for managed proxies: TLS, old sessions, and what root takes from the master. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseProcesses, sessionsToEnd } from '../../../src/proxy/haproxy-control.js';
-import { poolAccessOf } from '../../../src/proxy/pool-access.js';
+import { takenOptions } from '../../../src/proxy/config/master-options.js';
+import { parseProcesses, sessionsToEnd } from '../../../src/proxy/files/haproxy-control.js';
+import { poolAccessOf } from '../../../src/proxy/files/pool-access.js';
 import { parseSharedRules } from '../../../src/settings/hba/rules.js';
 import { parseHostSetup } from '../../../src/settings/host-setup.js';
-import { takenOptions } from '../../../src/setup/proxy/master-options.js';
 
 test('the pool requires TLS only where no rule admits a client without it', () => {
   const accessOf = (...lines: readonly string[]) =>

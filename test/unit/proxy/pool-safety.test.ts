@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isSameList, servesPools, trackedIn } from '../../../src/postgres/upkeep/pool-module.js';
-import { safeSettings } from '../../../src/proxy/pool-safety.js';
-import { trackedParameters } from '../../../src/proxy/pool-session.js';
-import { settingLines } from '../../../src/proxy/pool-settings.js';
+import { safeSettings } from '../../../src/proxy/files/pool-safety.js';
+import { trackedParameters } from '../../../src/proxy/files/pool-session.js';
+import { settingLines } from '../../../src/proxy/files/pool-settings.js';
 
 const given = (...texts: readonly string[]) => safeSettings(settingLines(texts));
 const running = (list: string) => trackedIn(new Map([['track_extra_parameters', list]]));

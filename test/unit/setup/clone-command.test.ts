@@ -1,8 +1,8 @@
 /** Which clone_command `clone` and `join` use. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { cloneCommandOf } from '../../../src/host/standby/clone-command.js';
 import type { FileEntry } from '../../../src/process/configuration-file.js';
-import { cloneCommandOf } from '../../../src/setup/standby/clone-command.js';
 
 const source = { cloneCommand: 'of the source' };
 const empty = { entries: [] };

@@ -4,11 +4,11 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { checkListenAddresses, type Limit, refuseLowLimits } from '../../../src/host/standby/limits.js';
+import { untilStreaming } from '../../../src/host/standby/streaming.js';
+import { claimTarget, cloneTarget } from '../../../src/host/standby/target.js';
 import { markUnfinished } from '../../../src/process/copy/unfinished-data.js';
 import { ownerOfServers } from '../../../src/process/default-owner.js';
-import { checkListenAddresses, type Limit, refuseLowLimits } from '../../../src/setup/standby/limits.js';
-import { untilStreaming } from '../../../src/setup/standby/streaming.js';
-import { claimTarget, cloneTarget } from '../../../src/setup/standby/target.js';
 import { Refusals } from '../../../src/terminal/refusals.js';
 import { giveAway } from '../../support/owned-files.js';
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { totalmem } from 'node:os';
 import { test } from 'node:test';
 import { driftingNames } from '../../../src/cluster/diagnosis/prerequisites/drift.js';
+import { shortHostName } from '../../../src/host/machine/default-name.js';
 import { usableMemory } from '../../../src/process/memory-limit.js';
 import { fittedSizes, memorySizes } from '../../../src/settings/memory-sizes.js';
-import { shortHostName } from '../../../src/setup/host/default-name.js';
 
 const [megabyte, gigabyte] = [2 ** 20, 2 ** 30];
 

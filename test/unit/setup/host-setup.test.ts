@@ -1,8 +1,8 @@
 /** The settings that `init` adds for the pool and the backups, and what `join` takes from another node's file. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { secretDigest } from '../../../src/setup/backup/config-file.js';
-import { archiveCommand } from '../../../src/setup/backup/settings.js';
+import { secretDigest } from '../../../src/backup/setup/config-file.js';
+import { archiveCommand } from '../../../src/backup/setup/settings.js';
 import { firstSettings } from '../../../src/setup/host-setup/first-settings.js';
 import { refuseOtherPassphrase, repositoryFlagsIn } from '../../../src/setup/host-setup/master-repository.js';
 

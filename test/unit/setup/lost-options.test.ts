@@ -5,9 +5,9 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { directoryAt, hbaFileOf } from '../../../src/host/node/local-server.js';
 import { lostOptions } from '../../../src/process/systemd/lost-options.js';
 import { maskedUnit } from '../../../src/process/systemd/next-start.js';
-import { directoryAt, hbaFileOf } from '../../../src/setup/node/local-server.js';
 import { nextStartWarnings, releaseFiles } from '../../../src/setup/patroni/server-files.js';
 
 const data = mkdtempSync(join(tmpdir(), 'pgkeeper-options-'));

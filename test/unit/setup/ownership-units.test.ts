@@ -6,6 +6,8 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { unitStopTimeoutMs } from '../../../src/daemon/unit-stop.js';
+import { ownershipFiles } from '../../../src/host/units/ownership-units.js';
+import { serverUnit, withOomProtection, withTrackedServer } from '../../../src/host/units/unit-files.js';
 import {
   debianUnit,
   hasOldHandoverUnit,
@@ -13,8 +15,6 @@ import {
   markedFiles,
 } from '../../../src/process/systemd/installed-units.js';
 import { longestShutdownMs } from '../../../src/settings/settings.js';
-import { ownershipFiles } from '../../../src/setup/units/ownership-units.js';
-import { serverUnit, withOomProtection, withTrackedServer } from '../../../src/setup/units/unit-files.js';
 import { skipLoudly } from '../../support/skip.js';
 import { whyNoSystemdAnalyze } from '../../support/systemd-analyze.js';
 

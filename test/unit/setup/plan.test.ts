@@ -1,7 +1,7 @@
 /** How the steps of `init` and `join` are printed. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { listLines, runSteps, type Step } from '../../../src/setup/host/plan.js';
+import { listLines, runSteps, type Step } from '../../../src/host/machine/plan.js';
 
 async function printed(context: TestContext, step: Omit<Step, 'run'>, columns?: number): Promise<string> {
   const { stderr } = process;

@@ -6,16 +6,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { neededForMinority } from '../../../src/core/replication/sync-plan.js';
+import {
+  formatLine,
+  isShownInFull,
+  textOfRules,
+  withoutShared,
+} from '../../../src/host/machine/hba-rules.js';
+import { withBlock, withoutBlock } from '../../../src/host/machine/marked-block.js';
+import { ownerFor } from '../../../src/host/machine/owner.js';
+import { storePassword } from '../../../src/host/machine/password.js';
+import { socketFolder } from '../../../src/host/machine/server-settings.js';
+import { workerUnit } from '../../../src/host/units/unit-files.js';
 import { readDataDirectory } from '../../../src/process/data-directory.js';
 import { findSharedBlock } from '../../../src/settings/hba/shared-block.js';
-import { formatLine, isShownInFull, textOfRules, withoutShared } from '../../../src/setup/host/hba-rules.js';
-import { withBlock, withoutBlock } from '../../../src/setup/host/marked-block.js';
-import { ownerFor } from '../../../src/setup/host/owner.js';
-import { storePassword } from '../../../src/setup/host/password.js';
-import { socketFolder } from '../../../src/setup/host/server-settings.js';
 import { sharedSettings } from '../../../src/setup/join/settings.js';
 import { listenEdits } from '../../../src/setup/set-address/local-files.js';
-import { workerUnit } from '../../../src/setup/units/unit-files.js';
 import { shippedFile } from '../../../src/terminal/version.js';
 
 test('a block is replaced in its place, and the text around it stays', () => {

@@ -7,7 +7,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { startScript } from '../../../src/setup/units/ownership-units.js';
+import { startScript } from '../../../src/host/units/ownership-units.js';
 
 /** `stale`: the unit is active, and its postmaster is gone. */
 type UnitState = 'stale' | 'inactive' | 'starting' | 'running';

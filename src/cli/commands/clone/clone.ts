@@ -4,17 +4,17 @@
  */
 
 import { join } from 'node:path';
+import { guardArchive } from '../../../host/node/archive-guard.js';
+import { CopyDisplay } from '../../../host/standby/copy-display.js';
+import { KeptWal } from '../../../host/standby/kept-wal.js';
+import { upstreamOf } from '../../../host/standby/source.js';
+import { copyStandby } from '../../../host/standby/standby-copy.js';
+import type { CloneTarget } from '../../../host/standby/target.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { actAsOwnerOf } from '../../../process/become-owner.js';
 import type { CopyOutcome } from '../../../process/copy/base-copy.js';
 import { removeEntry } from '../../../process/files/durable.js';
 import { knownNodes } from '../../../process/known-nodes.js';
-import { guardArchive } from '../../../setup/node/archive-guard.js';
-import { CopyDisplay } from '../../../setup/standby/copy-display.js';
-import { KeptWal } from '../../../setup/standby/kept-wal.js';
-import { upstreamOf } from '../../../setup/standby/source.js';
-import { copyStandby } from '../../../setup/standby/standby-copy.js';
-import type { CloneTarget } from '../../../setup/standby/target.js';
 import { type ExitCode, exitCodes } from '../../../terminal/exit-codes.js';
 import { formatBytes, printJson, printStderr } from '../../../terminal/output.js';
 import type { CloneOptions } from './options.js';

@@ -1,5 +1,5 @@
 /** The options of `pgkeeper clone`. */
-import type { CopyOptions } from '../../../setup/standby/clone-command.js';
+import type { CopyOptions } from '../../../host/standby/clone-command.js';
 
 export interface CloneOptions extends CopyOptions {
   readonly from: string;

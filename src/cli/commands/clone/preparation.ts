@@ -6,31 +6,31 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '../../../cluster/connection/session.js';
-import { guardedConninfo, typedConninfo } from '../../../postgres/client/connection-parameters.js';
-import { lastValue } from '../../../process/configuration-file.js';
-import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
-import { nodeNameProblem } from '../../../settings/check.js';
-import { cloneCommandOf } from '../../../setup/standby/clone-command.js';
+import { cloneCommandOf } from '../../../host/standby/clone-command.js';
 import {
   type CopyConfiguration,
   checkListenAddresses,
   refuseLowLimits,
-} from '../../../setup/standby/limits.js';
+} from '../../../host/standby/limits.js';
 import {
   type CloneSource,
   cloneSource,
   isOldNode,
   keepsConfiguration,
   withDatabase,
-} from '../../../setup/standby/source.js';
-import type { Plan } from '../../../setup/standby/standby-copy.js';
+} from '../../../host/standby/source.js';
+import type { Plan } from '../../../host/standby/standby-copy.js';
 import {
   type CloneTarget,
   claimTarget,
   cloneTarget,
   programsFor,
   refuseFullDisk,
-} from '../../../setup/standby/target.js';
+} from '../../../host/standby/target.js';
+import { guardedConninfo, typedConninfo } from '../../../postgres/client/connection-parameters.js';
+import { lastValue } from '../../../process/configuration-file.js';
+import { hasBaseBackup } from '../../../process/copy/fill-copy.js';
+import { nodeNameProblem } from '../../../settings/check.js';
 import { refused, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { Refusals } from '../../../terminal/refusals.js';

@@ -14,16 +14,16 @@ import { type Waited, waitForVote } from '../../../cluster/requests/vote-wait.js
 import { refuseZone } from '../../../cluster/requests/zones.js';
 import { keywordOf, parseConninfo, withKeywords } from '../../../core/formats/conninfo.js';
 import { isSameLogin, withoutDemand } from '../../../core/formats/login-demands.js';
+import { register } from '../../../host/node/node-steps.js';
+import { type CloneSource, primaryConninfo, upstreamOf } from '../../../host/standby/source.js';
+import { readReplayProgress, streamOn, untilStreaming } from '../../../host/standby/streaming.js';
+import type { CloneTarget } from '../../../host/standby/target.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { KeptSession } from '../../../postgres/client/kept-session.js';
 import { changeConfiguration } from '../../../process/configuration-change.js';
 import { lastValue } from '../../../process/configuration-file.js';
 import { conninfoOfServer, findDataDirectory, localConninfo } from '../../../process/data-directory.js';
 import { createServerControl } from '../../../process/server-control.js';
-import { register } from '../../../setup/node/node-steps.js';
-import { type CloneSource, primaryConninfo, upstreamOf } from '../../../setup/standby/source.js';
-import { readReplayProgress, streamOn, untilStreaming } from '../../../setup/standby/streaming.js';
-import type { CloneTarget } from '../../../setup/standby/target.js';
 import {
   type CommandFailure,
   type ExitCode,

@@ -10,8 +10,8 @@ import {
   admitsNoApplication,
   ruleAskingForTls,
   workerRolesOf,
-} from '../../../proxy/client-rules.js';
-import { poolTlsAdvice } from '../../../proxy/pool-tls.js';
+} from '../../../proxy/files/client-rules.js';
+import { poolTlsAdvice } from '../../../proxy/files/pool-tls.js';
 import { parseSharedRules } from '../../../settings/hba/rules.js';
 import { maskedMessageOf } from '../../../text/error-text.js';
 

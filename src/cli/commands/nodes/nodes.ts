@@ -9,7 +9,6 @@ import { callSqlFunction } from '../../../cluster/connection/call.js';
 import { conninfoOf } from '../../../cluster/connection/connection-options.js';
 import type { Session } from '../../../cluster/connection/session.js';
 import { sqlFailure } from '../../../cluster/connection/sql-failure.js';
-import { warnAfterRemoval } from '../../../cluster/diagnosis/after-removal.js';
 import { onMaster } from '../../../cluster/polls/on-master.js';
 import { refuseUnknownServer } from '../../../cluster/requests/known-version.js';
 import {
@@ -24,6 +23,7 @@ import {
 } from '../../../cluster/requests/membership.js';
 import { waitForVote } from '../../../cluster/requests/vote-wait.js';
 import { addVoter } from '../../../cluster/requests/zones.js';
+import { warnAfterRemoval } from '../../../diagnosis/after-removal.js';
 import { localPlatform } from '../../../process/platform.js';
 import { type ExitCode, wrongUsage } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';

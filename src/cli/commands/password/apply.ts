@@ -9,6 +9,7 @@ import {
 import { answered, type ClusterPoll, nodeOf } from '../../../cluster/polls/cluster-poll.js';
 import { pollReplicationLogins } from '../../../cluster/polls/following-probe.js';
 import { withKeywords } from '../../../core/formats/conninfo.js';
+import { validateNewPassword } from '../../../host/machine/password.js';
 import { readUntil } from '../../../poll-until.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { isVerifierOf } from '../../../postgres/client/new-password.js';
@@ -17,7 +18,6 @@ import {
   type PreparedPassword,
   preparedNotice,
 } from '../../../process/password-change.js';
-import { validateNewPassword } from '../../../setup/host/password.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { printStderr } from '../../../terminal/output.js';
 import { oneLine } from '../../../text/one-line.js';

@@ -1,11 +1,11 @@
 /** Reads and sets the password of the workers' role on the local master. */
 import pg from 'pg';
+import { ownerFor } from '../../../host/machine/owner.js';
+import { withSuperuser } from '../../../host/machine/superuser.js';
+import { directoryAt } from '../../../host/node/local-server.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { scramVerifier } from '../../../postgres/client/new-password.js';
 import { tryLogin } from '../../../process/password-change.js';
-import { ownerFor } from '../../../setup/host/owner.js';
-import { withSuperuser } from '../../../setup/host/superuser.js';
-import { directoryAt } from '../../../setup/node/local-server.js';
 import { CommandFailure, exitCodes, refused } from '../../../terminal/exit-codes.js';
 import { messageOf } from '../../../text/error-text.js';
 

@@ -17,6 +17,7 @@ import { type Note, sentence } from '../../../core/model/reasons.js';
 import { replicaNamed } from '../../../core/model/replicas.js';
 import type { Observation, Voter } from '../../../core/model/types.js';
 import { lostWalEvent } from '../../../core/own-server/rejoin.js';
+import { readReplayProgress } from '../../../host/standby/streaming.js';
 import { parseTarget } from '../../../postgres/client/connect.js';
 import { guardedConninfo, typedConninfo } from '../../../postgres/client/connection-parameters.js';
 import { recordEvents } from '../../../postgres/voting/registry-writes.js';
@@ -35,7 +36,6 @@ import { createServerControl, type ServerControl } from '../../../process/server
 import { claimDataDirectory } from '../../../process/single-worker.js';
 import { givenDataPath, type LoadRequest, loadSettings } from '../../../settings/load.js';
 import type { Settings } from '../../../settings/settings.js';
-import { readReplayProgress } from '../../../setup/standby/streaming.js';
 import {
   CommandFailure,
   type ExitCode,

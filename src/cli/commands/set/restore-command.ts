@@ -1,5 +1,5 @@
 /** Completes and reports a change of restore_command or read_archive. Each worker adds the guard on its host. Pure. */
-import { commonRestoreCommand } from '../../../cluster/diagnosis/subjects/archive-readers.js';
+import { commonRestoreCommand } from '../../../backup/findings/archive-readers.js';
 import type { Answers, NodeAnswer } from '../../../cluster/requests/node-answers.js';
 import { archiveGuard, isUnguarded } from '../../../core/formats/restore-command.js';
 import type { Changes } from '../../../postgres/registry/cluster-settings.js';

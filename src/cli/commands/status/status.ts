@@ -3,10 +3,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ConnectionOptions, conninfoOf } from '../../../cluster/connection/connection-options.js';
 import type { ClusterStatus } from '../../../cluster/diagnosis/cluster-status.js';
-import { statusOf } from '../../../cluster/diagnosis/status.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { pollFromAnywhere, pollWithFallback, printNotes } from '../../../cluster/polls/server-down.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
+import { statusOf } from '../../../diagnosis/status.js';
 import type { KnownNode } from '../../../process/known-nodes.js';
 import { type ExitCode, exitCodes, wrongUsage } from '../../../terminal/exit-codes.js';
 import { print, printJson, printStderr } from '../../../terminal/output.js';

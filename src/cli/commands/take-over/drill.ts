@@ -4,7 +4,7 @@ import { type Session, withSession } from '../../../cluster/connection/session.j
 import { withKeywords } from '../../../core/formats/conninfo.js';
 import { queryWithTimeout, withClient } from '../../../postgres/client/connect.js';
 import { checkSchemaVersion, installedSchema } from '../../../postgres/registry/schema-version.js';
-import { disconnectForeignServers } from '../../../setup/restore/foreign-servers.js';
+import { disconnectForeignServers } from '../../../restore/recovery/foreign-servers.js';
 import { shellWord } from '../../../terminal/command-advice.js';
 import { refused } from '../../../terminal/exit-codes.js';
 import { programVersion } from '../../../terminal/version.js';

@@ -1,21 +1,21 @@
 /** What the dashboard shows of a poll. It copies chosen fields only, because a poll holds conninfos. Pure. */
 
+import { backupReports, masterOf } from '../../../backup/findings/backups.js';
 import type { ClusterStatus, NodeStatus, ReplicaStatus } from '../../../cluster/diagnosis/cluster-status.js';
-import { diagnose, troublesOf } from '../../../cluster/diagnosis/diagnose.js';
 import type { Forecast } from '../../../cluster/diagnosis/forecast/forecast.js';
-import { publishedFinding } from '../../../cluster/diagnosis/published.js';
 import { upstreamNameOf } from '../../../cluster/diagnosis/replica-status.js';
-import { statusFrom } from '../../../cluster/diagnosis/status.js';
-import { backupReports, masterOf } from '../../../cluster/diagnosis/subjects/backups.js';
 import { farBehind } from '../../../cluster/diagnosis/subjects/lag.js';
 import { commitsWait } from '../../../cluster/diagnosis/subjects/sync.js';
 import type { ClusterPoll } from '../../../cluster/polls/cluster-poll.js';
 import { nodeOf } from '../../../cluster/polls/cluster-poll.js';
+import { listenerUrlOf } from '../../../cluster/polls/listener-url.js';
 import { maskConninfo } from '../../../core/formats/conninfo.js';
+import { diagnose, troublesOf } from '../../../diagnosis/diagnose.js';
+import { publishedFinding } from '../../../diagnosis/published.js';
+import { statusFrom } from '../../../diagnosis/status.js';
 import type { Cluster, Level, Member, Overview, Takeover } from '../../../http/dashboard/data.js';
 import { formatDuration } from '../../../text/duration.js';
 import { parseState } from '../../../text/worker-state.js';
-import { listenerUrlOf } from '../listener-url.js';
 import { healthOf } from './health.js';
 
 export function overviewOf(poll: ClusterPoll): Pick<Overview, 'health'> & { readonly cluster: Cluster } {

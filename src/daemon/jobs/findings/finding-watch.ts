@@ -9,10 +9,10 @@ import { unreachable } from '../../../cluster/diagnosis/subjects/reachability.js
 import type { Note, ReasonValue } from '../../../core/model/reasons.js';
 import type { NodeView } from '../../../core/node-view.js';
 import type { FindingFigures } from '../../../http/metrics/diagnosis-metrics.js';
+import type { Next, WithSession } from '../../../jobs/scheduler.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import type { PublishedDiagnosis } from '../../../postgres/reports/diagnosis-file.js';
 import { isReporter } from '../../hooks/event-hook.js';
-import type { Next, WithSession } from '../scheduler.js';
 import { type Announcement, FindingLedger, type KnownFinding } from './finding-ledger.js';
 
 export const findingDelayMs = 60_000;

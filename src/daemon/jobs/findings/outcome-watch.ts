@@ -2,9 +2,9 @@
 import type { Note, ReasonCode, ReasonRecord } from '../../../core/model/reasons.js';
 import type { NodeView } from '../../../core/node-view.js';
 import type { Takeover } from '../../../http/metrics/decision-tally.js';
+import type { Next, WithSession } from '../../../jobs/scheduler.js';
 import { queryWithTimeout } from '../../../postgres/client/connect.js';
 import type { PublishedDiagnosis } from '../../../postgres/reports/diagnosis-file.js';
-import type { Next, WithSession } from '../scheduler.js';
 
 const timeoutMs = 3000;
 /** A diagnosis that comes sooner after a fault may have been made before it. */

@@ -4,6 +4,7 @@
  */
 
 import type pg from 'pg';
+import { ArchivingTrial, readArchiveCommand } from '../../../backup/jobs/archiving-trial.js';
 import { shortFix } from '../../../cluster/diagnosis/finding.js';
 import { findingsOfServer } from '../../../cluster/diagnosis/prerequisites/server.js';
 import { isUnexpected } from '../../../cluster/polls/read-failure.js';
@@ -11,16 +12,15 @@ import { readServerFacts } from '../../../cluster/polls/server-facts.js';
 import { keywordOf, maskConninfo } from '../../../core/formats/conninfo.js';
 import { type Note, type ReasonCode, sentence } from '../../../core/model/reasons.js';
 import type { Registry } from '../../../core/model/types.js';
+import type { Next, WithSession } from '../../../jobs/scheduler.js';
+import type { SharedSession } from '../../../jobs/shared-session.js';
+import type { Situation } from '../../../jobs/situation.js';
 import { classifyFailure, type FailureKind } from '../../../postgres/client/failure.js';
 import { type Fault, loginRetryMs, type WorkerReport } from '../../../postgres/reports/worker-report.js';
 import type { Settings } from '../../../settings/settings.js';
 import { programVersion } from '../../../terminal/version.js';
 import { abilityOf } from '../../../text/failover-effect.js';
-import type { Next, WithSession } from '../scheduler.js';
-import type { SharedSession } from '../shared-session.js';
-import type { Situation } from '../situation.js';
 import { ArchiveTrial, readRestoreCommand } from './archive.js';
-import { ArchivingTrial, readArchiveCommand } from './archiving.js';
 import { type Clients, clientFaults, readClients } from './clients.js';
 import { fileFaults } from './files.js';
 
