@@ -214,7 +214,7 @@ export class Daemon {
         settings: () => this.settings,
         otherNodes: () => this.#worker.otherNodes(),
         hostConditions: () => this.#jobs.parts.hostWatch.conditions,
-        backup: () => this.#jobs.parts.backupWatch.status(),
+        backup: () => this.#jobs.parts.backups.watch.status(),
         logins: () => this.#jobs.parts.logins.figures,
         findings: () => this.#jobs.parts.findings.figures,
       },

@@ -1,33 +1,25 @@
 /**
  * The worker's periodic jobs, and the events that bring them forward. No job makes a failover decision. The lease, the
  * guard, the disk probe and role_command have their own timers, so that a fault of the scheduler cannot affect them.
+ * Backups, restores, proxies and `check` have theirs in the feature.ts of their folders.
  */
 
-import { backupPayload } from '../backup/sql/backups.js';
-import { checkEveryMs, checkSoonMs } from '../check/check-watch.js';
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import type { RoleRequest } from '../http/route.js';
+import { isCalmNode, soonMs, upkeepMs } from '../jobs/feature.js';
 import type { Job, Next } from '../jobs/scheduler.js';
 import type { Situation } from '../jobs/situation.js';
 import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
 import { dryRunEpoch } from '../postgres/voting/dry-run.js';
 import { staleNotice } from '../postgres/voting/stale-notice.js';
 import { collectGarbage } from '../process/collect-garbage.js';
-import { endFormerSessions } from '../proxy/jobs/former-sessions.js';
-import { lostClientsEveryMs } from '../proxy/jobs/lost-clients.js';
-import { proxyUpdatesEveryMs } from '../proxy/jobs/proxy-updates.js';
-import { proxyWatchMs } from '../proxy/jobs/proxy-watch.js';
 import { lookForOriginal } from './copied-node.js';
-import { type JobName, type JobOptions, type Parts, partsOf } from './job-parts.js';
+import { type JobOptions, type Parts, partsOf } from './job-parts.js';
 import { httpTokenEveryMs } from './jobs/http-token.js';
 import { sampleLag } from './jobs/lag-sampler.js';
 import { loginPeriods } from './jobs/login-watch.js';
 import { ownFilesEveryMs } from './jobs/own-files.js';
-
-const upkeepMs = 10_000;
-/** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
-const soonMs = 1000;
 
 /** An election promotes a standby. An operator promotes a replica whose upstream is lost. */
 const mayBePromoted = ({ state }: Situation): boolean =>
@@ -51,29 +43,23 @@ export class JobList {
 
   onSituation(before: Situation, now: Situation): void {
     const { scheduler } = this.#options;
-    const { sessionOnMaster, slots, archive, logical, space, streaming } = this.parts;
+    const { sessionOnMaster, slots, logical, space, streaming } = this.parts;
     const { masterLeaves, nodes } = now.view;
     slots.show(before, now);
-    this.parts.backups.onSituation(before, now);
-    this.parts.restoreTests.review();
+    for (const feature of this.parts.features) feature.onSituation?.(before, now);
     this.parts.readiness.onSituation(now);
-    this.parts.checks.onSituation(before, now);
-    if (now.state.role !== before.state.role)
-      for (const job of ['readiness', 'pools'] as const) scheduler.wake(job, loginPeriods.soonMs);
-    if (now.state.role !== before.state.role || nodes !== before.view.nodes) this.#checkSoon();
+    if (now.state.role !== before.state.role) scheduler.wake('readiness', loginPeriods.soonMs);
     if (masterLeaves && !before.view.masterLeaves) {
       sessionOnMaster.end();
       this.parts.diagnosis.stop();
       if (now.isMaster) scheduler.endSession();
     }
-    if (!now.isCalm) for (const part of [archive, logical, space]) part.interrupt();
+    if (!now.isCalm) for (const part of [logical, space]) part.interrupt();
     this.parts.keepWarm.review();
     if (now.isMaster) streaming.stop();
     if (!mayBePromoted(now)) this.parts.promotion.reset();
     if (masterLeaves || now.state.name === 'standby:electing') streaming.interrupt();
     if (now.isCalm && !before.isCalm) scheduler.wake('logical-slots', soonMs / 2);
-    if (now.state.role !== before.state.role || nodes !== before.view.nodes)
-      scheduler.wake('archive-access', 0);
     if (now.takesRequests && !before.takesRequests) scheduler.wake('requests', soonMs / 4);
     if (nodes !== before.view.nodes || now.isCalm !== before.isCalm) this.#upkeepSoon();
   }
@@ -84,9 +70,7 @@ export class JobList {
     this.parts.readiness.onDecision(record);
     this.parts.rebuilds.onDecision(record);
     this.parts.outcomes.onDecision(record);
-    // A host that is back may have been replaced.
-    if (record.code === 'node-following') this.#checkSoon();
-    if (record.code === 'archive-gap') this.parts.backups.refresh();
+    for (const feature of this.parts.features) feature.onDecision?.(record);
   }
 
   /** A fact of the worker report has changed outside the jobs. */
@@ -95,12 +79,11 @@ export class JobList {
   }
 
   onRoleCheck(asked: Pick<RoleRequest, 'query' | 'address'>): void {
-    const isNew = this.parts.proxies.lists.add(asked, performance.now());
-    if (isNew) this.#options.scheduler.wake('proxy-addresses', 0);
+    for (const feature of this.parts.features) feature.onRoleCheck?.(asked);
   }
 
   onNotification(payload: string): void {
-    if (payload === backupPayload) this.parts.backups.refresh();
+    for (const feature of this.parts.features) feature.onNotification?.(payload);
   }
 
   /** A reader of pgkeeper.health waits for the diagnosis of a new cluster state. */
@@ -119,32 +102,21 @@ export class JobList {
 
   /** A reload may have changed pg_hba.conf, a certificate or a setting that an election needs. */
   onReload(): void {
-    this.parts.backups.refresh();
+    const { scheduler } = this.#options;
+    for (const feature of this.parts.features) feature.onReload?.();
     this.parts.logins.soon();
     this.parts.diskUsage.onReload();
     this.parts.readiness.onReload();
-    this.parts.proxyAddresses.onReload();
-    this.#options.scheduler.wake('proxy-addresses', 0);
-    this.#options.scheduler.wake('own-files', soonMs);
-    this.#options.scheduler.wake('http-token', 0);
-    this.#options.scheduler.wake('proxy-updates', soonMs);
-    for (const job of ['readiness', 'pools'] as const) this.#options.scheduler.wake(job, loginPeriods.soonMs);
-    this.#checkSoon();
-  }
-
-  #checkSoon(): void {
-    this.#options.scheduler.wake('checks', this.parts.checks.afterChangeMs);
+    scheduler.wake('own-files', soonMs);
+    scheduler.wake('http-token', 0);
+    scheduler.wake('readiness', loginPeriods.soonMs);
   }
 
   onSettings(): void {
-    this.parts.backups.review();
-    this.parts.restoreTests.review();
-    for (const name of ['backup', 'backup-watch', 'restore-watch', 'restore-test'] as const)
-      this.#options.scheduler.resume(name);
+    for (const feature of this.parts.features) feature.onSettings?.();
     this.parts.keepWarm.review();
     this.#upkeepSoon();
     this.#options.scheduler.resume('durability');
-    this.#options.scheduler.wake('archive-access', 0);
   }
 
   /**
@@ -154,17 +126,16 @@ export class JobList {
   #upkeepSoon(): void {
     const { scheduler, situation } = this.#options;
     const inMs = situation().isMaster ? soonMs : (1.5 + Math.random()) * soonMs;
-    for (const name of ['housekeeping', 'slots', 'archive', 'dry-run', 'proxy-updates'] as const)
-      scheduler.wake(name, inMs);
+    for (const name of ['housekeeping', 'slots', 'dry-run'] as const) scheduler.wake(name, inMs);
+    for (const feature of this.parts.features) feature.onUpkeep?.(inMs);
   }
 }
 
-function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
+function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
   const { scheduler, host, worker, settings, situation, onCopy } = options;
-  const { takeOver, space, housekeeping, slots, logical, archive, restarts, clusterSettings } = parts;
+  const { takeOver, space, housekeeping, slots, logical, restarts, clusterSettings } = parts;
   const { durability, hostWatch, addresses, streaming, logins, clusterStart, upgrades } = parts;
-  const isCalmNode = (): boolean => situation().isCalm && situation().view.nodes > 0;
-  const isCalmMaster = (): boolean => isCalmNode() && situation().isMaster;
+  const isCalmMaster = (): boolean => isCalmNode(situation()) && situation().isMaster;
   const lag = { settings, logger: host.logger, warnings: scheduler.warnings, mayWrite: isCalmMaster };
   return [
     {
@@ -263,24 +234,6 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       stop: () => logical.interrupt(),
     },
     {
-      name: 'archive',
-      everyMs: upkeepMs,
-      busyMs: 1000,
-      when: () => slots.keepsSlots(),
-      run: (withSession) => withSession((client) => archive.tend(client)),
-      stop: () => archive.interrupt(),
-    },
-    {
-      name: 'archive-access',
-      servesCommands: true,
-      everyMs: upkeepMs,
-      // A rewind or a copy may be changing the files.
-      when: () => !['unknown', 'unreachable', 'fenced', 'rejoining'].includes(situation().state.name),
-      run: () => parts.archiveAccess.run(),
-    },
-    // A segment that is completed after the last poll cannot be judged, so the master is polled often.
-    { name: 'master-archiver', first: 'asleep', everyMs: 500, run: () => archive.watchMaster() },
-    {
       name: 'dry-run',
       everyMs: upkeepMs,
       when: () => slots.keepsSlots() && !situation().isMaster,
@@ -306,7 +259,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       // The next step of `pgkeeper set` or `pgkeeper hba` follows at once.
       busyMs: 250,
       busyForMs: 10_000,
-      when: () => isCalmNode() && clusterSettings.isDue(),
+      when: () => isCalmNode(situation()) && clusterSettings.isDue(),
       run: (withSession) => withSession((client) => clusterSettings.run(client)),
     },
     {
@@ -316,17 +269,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       when: isCalmMaster,
       run: (withSession) => withSession((client) => sampleLag(client, lag)),
     },
-    // It has no `stop`: the next worker adopts a running backup.
-    { name: 'backup', first: 0, everyMs: 1000, run: (withSession) => parts.backups.run(withSession) },
-    { name: 'backup-watch', everyMs: 2000, when: isCalmNode, run: () => parts.backupWatch.run() },
-    { name: 'restore-watch', everyMs: 2000, when: isCalmNode, run: () => parts.restoreWatch.run() },
-    {
-      name: 'restore-test',
-      everyMs: 2000,
-      busyMs: 500,
-      run: () => parts.restoreTests.run(),
-      stop: () => parts.restoreTests.stop(),
-    },
+    ...parts.features.flatMap(({ jobs }) => jobs),
     {
       name: 'keep-warm',
       everyMs: 5000,
@@ -411,24 +354,6 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       stop: () => parts.readiness.stop(),
     },
     {
-      name: 'proxies',
-      // Another worker takes a proxy for blocked if this one publishes it late.
-      isFixed: true,
-      everyMs: proxyWatchMs,
-      run: () => parts.proxies.run(),
-      stop: () => parts.proxies.stop(),
-    },
-    {
-      name: 'proxy-addresses',
-      // A new proxy's clients could get in by its address until this job has run.
-      isFixed: true,
-      first: soonMs,
-      everyMs: upkeepMs,
-      // A rewind or a copy may be changing the files.
-      when: () => situation().isServing && situation().state.name !== 'standby:electing',
-      run: (withSession) => parts.proxyAddresses.run(withSession),
-    },
-    {
       name: 'password',
       // After ALTER ROLE, every new login fails until this job has run. So a starved worker must not postpone it.
       isFixed: true,
@@ -444,45 +369,6 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job<JobName>[] {
       everyMs: 2000,
       run: () => parts.startWatch.run(),
       stop: () => parts.startWatch.stop(),
-    },
-    { name: 'pools', everyMs: loginPeriods.everyMs, busyMs: 15_000, run: () => parts.pools.run() },
-    {
-      name: 'lost-clients',
-      // The clients that wait for a lost host's locks may be what starves the worker.
-      isFixed: true,
-      everyMs: lostClientsEveryMs,
-      busyMs: 1000,
-      when: () => situation().state.name !== 'standby:electing',
-      run: (withSession) => parts.lostClients.run(withSession),
-    },
-    {
-      name: 'pool-closing',
-      everyMs: 5000,
-      busyMs: 2500,
-      run: (withSession) => parts.poolClosing.run(withSession),
-      stop: () => parts.poolClosing.stop(),
-    },
-    {
-      name: 'proxy-updates',
-      first: soonMs,
-      everyMs: proxyUpdatesEveryMs,
-      run: (withSession) => parts.proxyUpdates.run(withSession),
-    },
-    {
-      name: 'former-sessions',
-      // It also runs during an election, and ends the sessions as soon as that is over.
-      isFixed: true,
-      everyMs: upkeepMs,
-      busyMs: 1000,
-      when: () => parts.proxyUpdates.isManaging,
-      run: () => endFormerSessions(host.logger),
-    },
-    {
-      name: 'checks',
-      first: scheduler.periodOf('check-delay', checkSoonMs),
-      everyMs: checkEveryMs,
-      run: () => parts.checks.run(),
-      stop: () => parts.checks.stop(),
     },
     {
       name: 'findings',

@@ -1,14 +1,12 @@
 /** Creates the objects that do the work of the jobs in job-list.ts, and connects them with the worker. */
 
-import { ArchiveAccess } from '../backup/jobs/archive-access.js';
-import { ArchiveUpkeep } from '../backup/jobs/archive-upkeep.js';
-import { BackupService } from '../backup/jobs/backup-service.js';
-import { BackupWatch } from '../backup/jobs/backup-watch.js';
-import { CheckWatch, checkSoonMs } from '../check/check-watch.js';
+import { type BackupFeature, backupFeature } from '../backup/feature.js';
+import { checkFeature } from '../check/feature.js';
 import { slotNameOf } from '../core/formats/slot-names.js';
 import type { Note } from '../core/model/reasons.js';
 import type { Registry } from '../core/model/types.js';
 import type { Takeover } from '../http/metrics/decision-tally.js';
+import { type Feature, reportOf } from '../jobs/feature.js';
 import type { Scheduler } from '../jobs/scheduler.js';
 import { SharedSession } from '../jobs/shared-session.js';
 import type { Situation } from '../jobs/situation.js';
@@ -21,14 +19,8 @@ import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { localPlatform } from '../process/platform.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
-import { LostClients } from '../proxy/jobs/lost-clients.js';
-import { PoolClosing } from '../proxy/jobs/pool-closing.js';
-import { PoolWatch } from '../proxy/jobs/pool-watch.js';
-import { ProxyAddresses } from '../proxy/jobs/proxy-addresses.js';
-import { ProxyUpdates } from '../proxy/jobs/proxy-updates.js';
-import { ProxyWatch } from '../proxy/jobs/proxy-watch.js';
-import { RestoreWatch } from '../restore/jobs/restore-watch.js';
-import { TestService } from '../restore/jobs/test-service.js';
+import { proxyFeature } from '../proxy/feature.js';
+import { restoreFeature } from '../restore/feature.js';
 import { nextStartFaults } from '../settings/cluster/next-start.js';
 import type { SetLine } from '../settings/cluster/set-file.js';
 import { unverified } from '../settings/cluster/start-fault.js';
@@ -90,17 +82,10 @@ export type JobName =
   | 'http-token'
   | 'slots'
   | 'logical-slots'
-  | 'archive'
-  | 'archive-access'
-  | 'master-archiver'
   | 'dry-run'
   | 'requests'
   | 'settings'
   | 'lag'
-  | 'backup'
-  | 'backup-watch'
-  | 'restore-watch'
-  | 'restore-test'
   | 'keep-warm'
   | 'durability'
   | 'zones'
@@ -112,18 +97,10 @@ export type JobName =
   | 'promotion'
   | 'logins'
   | 'readiness'
-  | 'proxies'
-  | 'proxy-addresses'
   | 'password'
   | 'diagnosis'
   | 'findings'
   | 'outcomes'
-  | 'pools'
-  | 'pool-closing'
-  | 'lost-clients'
-  | 'proxy-updates'
-  | 'former-sessions'
-  | 'checks'
   | 'rebuild'
   | 'start-failure'
   | 'garbage'
@@ -163,6 +140,8 @@ export interface JobOptions {
 }
 
 export interface Parts {
+  readonly features: readonly Feature[];
+  readonly backups: BackupFeature;
   /** The jobs of a standby share it. */
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
@@ -176,14 +155,8 @@ export interface Parts {
   readonly httpToken: HttpToken;
   readonly slots: SlotUpkeep;
   readonly logical: LogicalUpkeep;
-  readonly archive: ArchiveUpkeep;
-  readonly archiveAccess: ArchiveAccess;
   readonly restarts: RestartService;
   readonly clusterSettings: SettingsUpkeep;
-  readonly backups: BackupService;
-  readonly backupWatch: BackupWatch;
-  readonly restoreWatch: RestoreWatch;
-  readonly restoreTests: TestService;
   readonly keepWarm: KeepWarm;
   readonly durability: DurabilityNotice;
   readonly zoneNotice: NoticeSessions;
@@ -193,18 +166,11 @@ export interface Parts {
   readonly listening: ListenWatch;
   readonly streaming: StreamingWatch;
   readonly promotion: PromotionWatch;
-  readonly proxies: ProxyWatch;
-  readonly proxyAddresses: ProxyAddresses;
   readonly logins: LoginWatch;
   readonly readiness: ReadinessWatch;
   readonly diagnosis: DiagnosisPublisher;
   readonly findings: FindingWatch;
   readonly outcomes: OutcomeWatch;
-  readonly pools: PoolWatch;
-  readonly poolClosing: PoolClosing;
-  readonly lostClients: LostClients;
-  readonly proxyUpdates: ProxyUpdates;
-  readonly checks: CheckWatch;
   readonly rebuilds: RebuildService;
   readonly password: PasswordWatch;
   readonly startWatch: StartWatch;
@@ -253,10 +219,14 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     mayRun: () => situation().isCalm,
     givenUp: async () => ((await memory.read()).givenUp ?? []).map(({ name }) => name),
   });
-  const backups = new BackupService(common);
+  const publish = (): void => void parts.logins.publish();
   const onChange = (): void => void parts.logins.publish().then(() => parts.diagnosis.refresh());
-  const backupWatch = new BackupWatch({ ...common, service: backups, onChange });
-  const ofBackups = { ...common, service: backups, watch: backupWatch };
+  const context = { ...common, scheduler: scheduler as Scheduler, onChange };
+  const backups = backupFeature({ ...context, keepsSlots: () => parts.slots.keepsSlots() });
+  const restores = restoreFeature(context, backups);
+  const proxies = proxyFeature({ ...context, publish, onNewCertificate: () => parts.logins.soon() });
+  const checks = checkFeature(context);
+  const features: readonly Feature[] = [backups, restores, proxies, checks];
   const findings = new FindingWatch({
     ...common,
     delayMs: scheduler.periodOf('finding-delay', findingDelayMs),
@@ -269,21 +239,8 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
   const parts: Parts = {
     findings,
     outcomes: new OutcomeWatch({ ...common, wake: () => scheduler.resume('outcomes') }),
-    lostClients: new LostClients({ ...common, managesHaproxy: () => parts.proxyUpdates.isManaging }),
-    pools: new PoolWatch({ ...common, onChange }),
-    poolClosing: new PoolClosing(common),
-    proxyUpdates: new ProxyUpdates({
-      ...common,
-      onNewCertificate: () => parts.logins.soon(),
-      onChange,
-      onReload: () => scheduler.wake('former-sessions', 0),
-    }),
-    checks: new CheckWatch({
-      ...common,
-      isStarved: () => worker.isStarved(),
-      soonMs: scheduler.periodOf('check-delay', checkSoonMs),
-      onChange,
-    }),
+    features,
+    backups,
     sessionOnMaster,
     logical,
     takeOver: new TakeOverWatch({
@@ -294,7 +251,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     secondMaster: new SecondMasterWatch({
       ...common,
       registry: () => worker.registry,
-      onChange: () => void parts.logins.publish(),
+      onChange: publish,
     }),
     removal: new RemovedNode({ ...common, control, wake: () => scheduler.resume('removal') }),
     shutdown: new ShutdownWatch({
@@ -312,7 +269,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     diskUsage: new DiskUsageWatch({
       ...common,
       isMaster: () => situation().isMaster,
-      testsRestore: () => parts.restoreTests.isRunning,
+      testsRestore: restores.isTesting,
       reviewMs: scheduler.periodOf('disk-usage', diskReviewMs),
       unwatched: process.env['PGKEEPER_TEST_UNWATCHED_DISK'],
       onChange,
@@ -323,7 +280,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       onChange,
       onFileChange: () => {
         parts.clusterSettings.recheck();
-        scheduler.wake('checks', parts.checks.afterChangeMs);
+        checks.soon();
       },
     }),
     httpToken: new HttpToken(common),
@@ -335,12 +292,6 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       onLogicalSlots: () => scheduler.resume('logical-slots'),
       onPostponed: upkeepSoon,
     }),
-    archive: new ArchiveUpkeep({
-      ...common,
-      onChange,
-      onMasterArchives: () => scheduler.resume('master-archiver'),
-    }),
-    archiveAccess: new ArchiveAccess({ ...common, isNode: () => worker.isNode() }),
     restarts: new RestartService({
       ...common,
       view: () => situation().view,
@@ -356,14 +307,10 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     clusterSettings: new SettingsUpkeep({
       ...common,
-      readsArchiveByDefault: () => parts.archiveAccess.readsByDefault(),
+      readsArchiveByDefault: backups.readsArchiveByDefault,
       onReload: () => options.onAnswer(true),
       onAccepted: options.onStoredSettings,
     }),
-    backups,
-    backupWatch,
-    restoreWatch: new RestoreWatch({ ...ofBackups, onChange }),
-    restoreTests: new TestService({ ...ofBackups, onEnd: () => scheduler.resume('restore-test') }),
     keepWarm: new KeepWarm({ ...common, registry: () => worker.registry }),
     durability: new DurabilityNotice(() => ({
       ...settings(),
@@ -392,36 +339,24 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     }),
     promotion: new PromotionWatch(common),
     streaming: new StreamingWatch(common),
-    proxies: new ProxyWatch({
-      ...common,
-      poolsNeedingModule: () => parts.pools.needingModule,
-      onChange: () => void parts.logins.publish(),
-    }),
-    proxyAddresses: new ProxyAddresses({ ...common, lists: () => parts.proxies.lists }),
     readiness: new ReadinessWatch({
       ...common,
       registry: () => worker.registry,
-      onChange: () => void parts.logins.publish(),
+      onChange: publish,
     }),
     logins: new LoginWatch({
       ...common,
-      listenerDates: () => [...common.listenerDates(), ...parts.proxyUpdates.endDates],
-      readiness: () => parts.readiness.report,
-      warnings: () => ({
-        ...parts.checks.report,
-        failedChecks: [...parts.proxyUpdates.faults, ...(parts.checks.report.failedChecks ?? [])],
+      listenerDates: () => [...common.listenerDates(), ...features.flatMap((one) => one.endDates?.() ?? [])],
+      otherReports: () => ({
+        ...reportOf(features),
+        ...parts.readiness.report,
         hasLostLines: parts.ownFiles.hasLostLines,
         lowDisks: parts.diskUsage.report,
-        poolFaults: parts.pools.faults,
-        archive: parts.archive.report,
         eventCommandError: options.eventHook.error,
+        formerMaster: situation().isMaster ? parts.secondMaster.formerMaster : undefined,
       }),
-      formerMaster: () => (situation().isMaster ? parts.secondMaster.formerMaster : undefined),
       seesLapse: () => worker.seesLapse(),
       setUnfitVoters: (names) => worker.setUnfitVoters(names),
-      backup: () => parts.backupWatch.report,
-      restore: () => parts.restoreWatch.report,
-      proxies: () => parts.proxies.report,
       registry: () => (situation().view.masterLeaves ? null : worker.registry),
       wake: (inMs) => scheduler.wake('logins', inMs),
     }),

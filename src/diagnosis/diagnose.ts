@@ -3,9 +3,7 @@
  * that they cannot contradict each other. To add a warning, add a condition to the file of its subject. Pure.
  */
 
-import { archiveFindings } from '../backup/findings/archive.js';
-import { archiveReaderFindings } from '../backup/findings/archive-readers.js';
-import { backupFindings } from '../backup/findings/backups.js';
+import { findingsOfBackups } from '../backup/findings/findings.js';
 import type { Finding, View } from '../cluster/diagnosis/finding.js';
 import { withoutFollowUps } from '../cluster/diagnosis/follow-ups.js';
 import type { Forecast } from '../cluster/diagnosis/forecast/forecast.js';
@@ -35,7 +33,6 @@ import { otherWalFindings } from '../cluster/diagnosis/subjects/other-wal.js';
 import { outageFindings } from '../cluster/diagnosis/subjects/outage.js';
 import { passwordFindings } from '../cluster/diagnosis/subjects/password.js';
 import { plannedFindings } from '../cluster/diagnosis/subjects/planned-work.js';
-import { proxyFindings } from '../cluster/diagnosis/subjects/proxies.js';
 import { quorumFindings } from '../cluster/diagnosis/subjects/quorum.js';
 import { reachabilityFindings } from '../cluster/diagnosis/subjects/reachability.js';
 import { readinessFindings } from '../cluster/diagnosis/subjects/readiness.js';
@@ -58,7 +55,7 @@ import type { SeenEndDates } from '../cluster/polls/login-poll.js';
 import type { MoveFacts } from '../cluster/polls/move-facts.js';
 import type { Reach, ServerFacts } from '../cluster/polls/server-facts.js';
 import type { ForeignRows } from '../postgres/registry/foreign-rows.js';
-import { poolFindings } from '../proxy/findings/pools.js';
+import { findingsOfProxies } from '../proxy/findings/findings.js';
 
 /** What was read of a cluster. Everything but the poll needs further queries, which only some commands make. */
 export interface Inspection {
@@ -118,11 +115,8 @@ function factFindings({
     ...walSpaceFindings(cluster),
     ...lowDiskFindings(cluster, (node, place) => hasGraverFinding(cluster, node, place)),
     ...streamRoomFindings(cluster),
-    ...archiveFindings(cluster),
-    ...archiveReaderFindings(cluster),
-    ...backupFindings(cluster),
-    ...proxyFindings(cluster),
-    ...poolFindings(cluster),
+    ...findingsOfBackups(cluster),
+    ...findingsOfProxies(cluster),
     ...masterHealthFindings(cluster),
     ...failedCheckFindings(cluster),
     ...reportedLostLines(cluster),

@@ -88,7 +88,7 @@ export class Scheduler<Name extends string = string> {
   }
 
   /** Jobs that are due together begin in this order. */
-  start(jobs: readonly Job<Name>[]): void {
+  start(jobs: readonly Job[]): void {
     const since = performance.now();
     this.#entries = jobs.map((job) => {
       const maxMs = job.isFixed === true ? Infinity : this.periodOf(job.name, Infinity);

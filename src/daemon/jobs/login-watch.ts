@@ -63,21 +63,8 @@ export interface LoginWatchOptions {
   readonly dataDirectory: string;
   readonly listenerDates: () => readonly EndDate[];
   readonly listenerError: () => string | undefined;
-  readonly proxies: () => Pick<WorkerReport, 'proxyGaps' | 'heardProxies' | 'unreached'>;
-  readonly backup?: () => WorkerReport['backup'];
-  readonly restore?: () => WorkerReport['restore'];
-  readonly readiness: () => Pick<WorkerReport, 'faults' | 'electionError'>;
-  readonly warnings?: () => Pick<
-    WorkerReport,
-    | 'lowDisks'
-    | 'poolFaults'
-    | 'failedChecks'
-    | 'isUnchecked'
-    | 'hasLostLines'
-    | 'eventCommandError'
-    | 'archive'
-  >;
-  readonly formerMaster?: () => WorkerReport['formerMaster'];
+  /** What the other jobs add to the worker's report. */
+  readonly otherReports: () => Partial<Omit<WorkerReport, 'failures' | 'endDates'>>;
   /** Another node is master, and uses its permit. */
   readonly seesLapse?: () => boolean;
   readonly setUnfitVoters?: (names: readonly string[]) => void;
@@ -243,20 +230,15 @@ export class LoginWatch {
 
   /** Shows the present report to the worker and the commands. Never rejects. */
   publish(): Promise<void> {
-    const { ownConninfo, listenerError, proxies, readiness } = this.#options;
+    const { ownConninfo, listenerError, otherReports } = this.#options;
     const report = {
       failures: [...this.#logins.values()].flatMap(({ failure }) => failure ?? []),
       endDates: this.#endDates.filter((one) => endsSoon(one, Date.now())),
       listenerError: listenerError(),
-      ...proxies(),
-      backup: this.#options.backup?.(),
-      restore: this.#options.restore?.(),
       slowLookup: this.#slowLookup,
       lostSocket: this.#lostSocket,
       loginProofs: this.#trial.proofs,
-      formerMaster: this.#options.formerMaster?.(),
-      ...readiness(),
-      ...this.#options.warnings?.(),
+      ...otherReports(),
     };
     const barred = [...this.#logins.values()].flatMap(({ server, isBarred }) => (isBarred ? server : []));
     this.#options.setUnfitVoters?.(unfitVoters(this.#options.nodeName, report, barred, this.#trial.reports));
