@@ -143,6 +143,16 @@ test("CONTRIBUTING.md's table of features names only files that exist", () => {
         assert.ok(existsSync(join(root, place.replace('%', name))), name);
 });
 
+test("CONTRIBUTING.md's table of the four folders names only files that exist", () => {
+  const table = /\| \| `src\/backup`[\s\S]*?\n\n/.exec(text('CONTRIBUTING.md'))?.[0] ?? '';
+  const folders = ['backup', 'restore', 'proxy', 'check'];
+  assert.ok(rowsOf(table).length > 3);
+  for (const [, ...cells] of rowsOf(table))
+    for (const [column, folder] of folders.entries())
+      for (const [, name = ''] of cells[column]?.matchAll(/(?:^|; |\.ts`, )`(.+?)`/g) ?? [])
+        assert.ok(existsSync(join(root, 'src', folder, name)), `${folder}/${name}`);
+});
+
 test("SECURITY.md lists every function that runs with its owner's rights", () => {
   const sources = ['extension/sql', 'src', 'deploy'].flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
