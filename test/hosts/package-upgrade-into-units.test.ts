@@ -1,6 +1,8 @@
 /** The upgrade from the .deb of release 0.3.0, the last one whose workers start servers outside their units. */
+
 import assert from 'node:assert/strict';
 import { after } from 'node:test';
+import { until } from '../../src/testbed/until.js';
 import { debian, PackagedCluster, usrLocal } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
 
@@ -15,6 +17,10 @@ cluster.step(
     // That release has no `pgkeeper stop`.
     for (const host of [...standbys, master]) await host.run('systemctl stop pgkeeper');
     for (const host of [master, ...standbys]) await host.run(`systemctl stop ${cluster.layoutOf(host).unit}`);
+    await until(
+      'the guard has exited',
+      async () => (await master.attempt("pgrep -f '^pg_keeper: '")).text === '',
+    );
     await cluster.onAll((host) =>
       host.run('apt-get -y install /srv/share/new.deb && pgkeeper install-units'),
     );
