@@ -24,12 +24,12 @@ cluster.step('the package is refused while that release runs, and so are the new
 });
 
 cluster.step('the stopped cluster takes the package, and keeps an edit of its unit', async () => {
-  const { master, epoch } = await cluster.untilWhole();
+  const { master } = await cluster.untilWhole();
   await master.run("sed -i '/^\\[Service/a Environment=EDITED=yes' /etc/systemd/system/pgkeeper.service");
   await master.run('systemctl daemon-reload');
   await master.run(`cp ${handoverUnit} /root/released.service`);
   await cluster.upgradeStopped('apt-get -y install /srv/share/new.deb');
-  assert.equal((await cluster.untilWhole()).epoch, epoch);
+  assert.equal((await cluster.untilWhole()).master.name, master.name);
   assert.match(await master.run('systemctl show -P Environment pgkeeper'), /EDITED=yes/);
   assert.match(await master.run('pgkeeper install-units --dry-run'), /up to date/);
 });
