@@ -20,7 +20,6 @@ import { readServerFacts, type ServerFacts } from '../cluster/polls/server-facts
 import { diagnose, findingsFor } from '../diagnosis/diagnose.js';
 import { parseTarget } from '../postgres/client/connect.js';
 import { readForeignRows } from '../postgres/registry/foreign-rows.js';
-import { updateTopic } from '../proxy/files/managed.js';
 import { type LoadedSettings, type LoadRequest, loadSettings } from '../settings/load.js';
 import { type ExitCode, exitCodes } from '../terminal/exit-codes.js';
 import { print, printJson } from '../terminal/output.js';
@@ -124,8 +123,7 @@ async function withClusterFindings(
     )),
     ...otherHostFindings(
       cluster,
-      ({ node, topic }) =>
-        topic === nextStartTopic || (node === facts.name && postmaster !== null && topic !== updateTopic),
+      ({ node, topic }) => topic === nextStartTopic || (node === facts.name && postmaster !== null),
     ),
     ...unread.map(unreadFinding),
   ];

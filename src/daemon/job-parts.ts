@@ -348,7 +348,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       ...common,
       listenerDates: () => [...common.listenerDates(), ...features.flatMap((one) => one.endDates?.() ?? [])],
       otherReports: () => ({
-        ...reportOf(features),
+        ...reportOf(features, nodeName),
         ...parts.readiness.report,
         hasLostLines: parts.ownFiles.hasLostLines,
         lowDisks: parts.diskUsage.report,

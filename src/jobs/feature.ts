@@ -4,7 +4,7 @@ import type { Note, ReasonRecord } from '../core/model/reasons.js';
 import type { RoleRequest } from '../http/route.js';
 import type { Logger } from '../logging.js';
 import type { EndDate } from '../postgres/client/end-dates.js';
-import type { WorkerReport } from '../postgres/reports/worker-report.js';
+import type { FailedCheck, WorkerReport } from '../postgres/reports/worker-report.js';
 import type { Disk } from '../process/disk/disk.js';
 import type { LocalServer } from '../process/own-server.js';
 import type { WorkerSources } from '../settings/cluster/validate.js';
@@ -45,10 +45,14 @@ export interface FeatureContext<Name extends string> {
   readonly onChange: () => void;
 }
 
+export type JobFault = Pick<FailedCheck, 'topic' | 'text' | 'fix'>;
+
 export interface Feature<Name extends string = string> {
   readonly jobs: readonly Job<Name>[];
-  /** Its part of the worker's report, from which findings are made. Any feature may add `failedChecks`. */
+  /** Its part of the worker's report, from which findings are made. */
   readonly report: () => Partial<Omit<WorkerReport, 'failures' | 'endDates'>>;
+  /** What its jobs find wrong on this host. `status`, `check` and the alerts show each as the finding `failed-check`. */
+  readonly faults?: () => readonly JobFault[];
   /** Its certificates, of whose end the worker warns. */
   readonly endDates?: () => readonly EndDate[];
   readonly onSituation?: (before: Situation, now: Situation) => void;
@@ -63,11 +67,12 @@ export interface Feature<Name extends string = string> {
   readonly onUpkeep?: (inMs: number) => void;
 }
 
-export function reportOf(features: readonly Feature[]): ReturnType<Feature['report']> {
-  const reports = features.map((feature) => feature.report());
-  return Object.assign({}, ...reports, {
-    failedChecks: reports.flatMap(({ failedChecks = [] }) => failedChecks),
-  });
+export function reportOf(features: readonly Feature[], node: string): ReturnType<Feature['report']> {
+  const report: ReturnType<Feature['report']> = Object.assign({}, ...features.map((one) => one.report()));
+  const ofJobs = features
+    .flatMap((one) => one.faults?.() ?? [])
+    .map((fault) => ({ ...fault, node, isOfHost: true, isOfJob: true }));
+  return { ...report, failedChecks: [...ofJobs, ...(report.failedChecks ?? [])] };
 }
 
 /** The node has another role, or the cluster another number of nodes. */

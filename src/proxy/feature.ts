@@ -93,7 +93,8 @@ export function proxyFeature(context: ProxyContext): Feature<JobName> {
         run: () => endFormerSessions(logger),
       },
     ],
-    report: () => ({ ...proxies.report, poolFaults: pools.faults, failedChecks: updates.faults }),
+    report: () => ({ ...proxies.report, poolFaults: pools.faults }),
+    faults: () => updates.faults,
     endDates: () => updates.endDates,
     onSituation(before, now) {
       if (now.state.role !== before.state.role) scheduler.wake('pools', poolsSoonMs);

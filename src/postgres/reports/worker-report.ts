@@ -83,6 +83,8 @@ export interface FailedCheck {
   readonly fix: string;
   /** Only a command on that host can see it. */
   readonly isOfHost: boolean;
+  /** Another job has found it, so `check` cannot find it again. */
+  readonly isOfJob?: boolean;
 }
 
 /** The output of `check-for-worker`. */
@@ -169,7 +171,7 @@ const moreWarnings: FailedCheck = {
 
 type Entry =
   | readonly ['pool', string, PoolFault['kind'], boolean, string, string | null]
-  | readonly ['check', string | null, string, boolean, string, string]
+  | readonly ['check', string | null, string, boolean, string, string, boolean?]
   | readonly ['disk', LowDisk]
   | readonly ['unchecked']
   | readonly ['lost-lines']
@@ -258,8 +260,10 @@ function warningEntries(report: WorkerReport, max: number): readonly Entry[] {
     entries.push(['archive', { foreign, cause: short }]);
   }
   if (eventCommandError !== undefined) entries.push(['event-command', shortened(eventCommandError, max)]);
-  for (const { node, topic, isOfHost, text, fix } of failedChecks)
-    entries.push(['check', node, topic, isOfHost, shortened(text, max), fixWithin(fix, max)]);
+  for (const { node, topic, isOfHost, text, fix, isOfJob } of failedChecks) {
+    const entry = ['check', node, topic, isOfHost, shortened(text, max), fixWithin(fix, max)] as const;
+    entries.push(isOfJob === true ? [...entry, true] : entry);
+  }
   return entries;
 }
 
@@ -380,9 +384,9 @@ export function parseWorkerReport(comment: string | null): WorkerReport {
           node: node && oneLine(node),
         });
       } else if (entry[0] === 'check') {
-        const [, node, topic, isOfHost, text, fix] = entry;
+        const [, node, topic, isOfHost, text, fix, isOfJob] = entry;
         const texts = { topic: oneLine(topic), text: oneLine(text), fix: oneLine(fix) };
-        failedChecks.push({ node: node && oneLine(node), isOfHost, ...texts });
+        failedChecks.push({ node: node && oneLine(node), isOfHost, ...texts, ...(isOfJob && { isOfJob }) });
       } else if (entry[0] === 'more-warnings') failedChecks.push(moreWarnings);
       else if (entry[0] === 'disk') lowDisks.push(entry[1]);
       else if (entry[0] === 'unchecked') errors.isUnchecked = true;

@@ -55,6 +55,3 @@ export interface UpdateRequest {
 export type UpdateResult =
   | { readonly state: 'current'; readonly changes: readonly string[] }
   | { readonly state: 'postponed' | 'failed'; readonly why: string };
-
-/** The topic of the finding for a failed update. */
-export const updateTopic = 'proxy update';

@@ -9,13 +9,13 @@ import { isDeepStrictEqual } from 'node:util';
 import type pg from 'pg';
 import { readFailureOf } from '../../cluster/polls/read-failure.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
+import type { JobFault } from '../../jobs/feature.js';
 import type { Next, WithSession } from '../../jobs/scheduler.js';
 import type { SharedSession } from '../../jobs/shared-session.js';
 import type { Situation } from '../../jobs/situation.js';
 import type { Logger } from '../../logging.js';
 import { datesOf, type EndDate, parseCertificates } from '../../postgres/client/end-dates.js';
 import { queryRows } from '../../postgres/registry/cluster-settings.js';
-import type { FailedCheck } from '../../postgres/reports/worker-report.js';
 import { findMaster } from '../../process/known-nodes.js';
 import type { LocalServer } from '../../process/own-server.js';
 import { describeFailure, runProgram } from '../../process/run-command.js';
@@ -31,7 +31,6 @@ import {
   savedFileName,
   type UpdateRequest,
   type UpdateResult,
-  updateTopic,
   workerFiles,
 } from '../files/managed.js';
 
@@ -77,7 +76,7 @@ export interface ProxyUpdatesOptions {
 export class ProxyUpdates {
   /** Root has handed this host's proxies to this worker. */
   isManaging = false;
-  faults: readonly FailedCheck[] = [];
+  faults: readonly JobFault[] = [];
   /** Of the pool's certificate. That is a copy, which a renewal of the original leaves as it is. */
   endDates: readonly EndDate[] = [];
   /** The conninfo of the last master that was found. */
@@ -132,7 +131,7 @@ export class ProxyUpdates {
   }
 
   #take(result: UpdateResult): void {
-    const { nodeName, logger, onChange, onReload } = this.#options;
+    const { logger, onChange, onReload } = this.#options;
     if (result.state === 'current') {
       if (result.changes.length > 0) logger.info(`updated the files of ${result.changes.join(' and ')}`);
       this.faults = [];
@@ -140,7 +139,7 @@ export class ProxyUpdates {
       const text = `the worker could not update its host's proxies, which keep their old files: ${result.why}`;
       const fix = 'correct that cause, or as root on that host run: pgkeeper proxy-config --install';
       logger.warn(`${text}; ${fix}`);
-      this.faults = [{ node: nodeName, topic: updateTopic, text, fix, isOfHost: true }];
+      this.faults = [{ topic: 'proxy update', text, fix }];
     }
     if (result.state === 'current' ? result.changes.includes('HAProxy') : result.state === 'failed')
       onReload();

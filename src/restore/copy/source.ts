@@ -19,7 +19,10 @@ export interface CopySource {
   readonly chooser: RestoreSource;
 }
 
-/** The maps in pgBackRest's configuration lead to the node's own directories. */
+/**
+ * The maps in pgBackRest's configuration lead to the node's own directories. No --process-max belongs here: it would
+ * override the variable with which command.ts limits a scheduled test.
+ */
 const restoreOptions =
   '--pg1-path=%d --type=default --tablespace-map-all="$PGKEEPER_TABLESPACE_DIRECTORY" --reset-tablespace-map --reset-link-map --no-link-all restore';
 

@@ -34,13 +34,13 @@ export function failedCheckFindings(cluster: ClusterPoll): readonly Finding[] {
   ]);
 }
 
-/** For `check`: what the workers have found on the hosts that it cannot see. `isRepeated` leaves out more. */
+/** For `check`: what the workers' jobs have found, and their checks on the hosts that it cannot see. `isRepeated` leaves out more. */
 export function otherHostFindings(
   cluster: ClusterPoll,
   isRepeated: (check: FailedCheck) => boolean,
 ): readonly Finding[] {
   return reportsOf(cluster)
     .flatMap(({ report }) => report.failedChecks ?? [])
-    .filter((one) => one.isOfHost && !isRepeated(one))
+    .filter((one) => one.isOfJob === true || (one.isOfHost && !isRepeated(one)))
     .map(({ node, topic, text, fix }) => about('warning', node, topic, text, `on that host: ${fix}`));
 }
