@@ -11,8 +11,14 @@ restart_workers() {
     echo "  Install the previous package again." >&2
     return 1
   fi
-  /usr/bin/pgkeeper install-units ||
+  if said=$(/usr/bin/pgkeeper install-units 2>&1); then
+    printf '%s\n' "$said" >&2
+  else
+    printf '%s\n' "$said" >&2
     echo "pgkeeper: the workers keep their old units. After fixing the cause, run: pgkeeper install-units" >&2
+    # An earlier upgrade has left a worker running that is older than its package.
+    case $said in *'0.8.0 or older'*) echo "pgkeeper: no worker was restarted." >&2; return 0 ;; esac
+  fi
   for unit in $units; do
     if systemctl show --property=ExecStart "$unit" | grep -q -e --handover; then
       echo "pgkeeper: $unit was not restarted, because --handover would move the master."

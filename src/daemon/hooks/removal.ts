@@ -47,7 +47,8 @@ export class RemovalWatch {
   #isOutside(): boolean {
     const worker = this.#worker();
     const { name, isNonVoting } = worker.view();
-    if (isNonVoting === true) return false;
+    // Until it is idle, it may be the one voter that can send the cluster's alerts, or have a writable server to fence.
+    if (isNonVoting === true || !worker.isIdle()) return false;
     return worker.isNode() === false || worker.registry?.nodes.every((node) => node.name !== name) === true;
   }
 

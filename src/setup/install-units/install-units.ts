@@ -25,6 +25,7 @@ import { withOomProtection, withTrackedServer } from '../../host/units/unit-file
 import { pollUntil } from '../../poll-until.js';
 import { readDataMajor } from '../../process/data-version.js';
 import type { PostgresInstallation } from '../../process/find-postgres.js';
+import { knownNodes } from '../../process/known-nodes.js';
 import { runningPostmaster } from '../../process/postmaster.js';
 import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { workerRuns } from '../../process/single-worker.js';
@@ -100,16 +101,17 @@ export async function runInstallUnits(options: InstallUnitsOptions): Promise<Exi
 
 /** An installation from npm or the tarball has no other step that could refuse before the worker is replaced. */
 async function refuseOldWorker(dataDirectory: string): Promise<void> {
-  if (!(await workerRuns(dataDirectory)) || (await runningPostmaster(dataDirectory)) === null) return;
-  // Since 0.9.0, a worker writes this file as soon as its server answers.
+  if (knownNodes(dataDirectory).length === 0 || !(await workerRuns(dataDirectory))) return;
+  if ((await runningPostmaster(dataDirectory)) === null) return;
+  // Since 0.9.0, the worker of a registered node writes this file within 30 s.
   const hasRecord = (): boolean => existsSync(join(dataDirectory, recordFileName));
-  if (await pollUntil({ everyMs: 250, timeoutMs: 10_000 }, hasRecord)) return;
+  if (await pollUntil({ everyMs: 250, timeoutMs: 35_000 }, hasRecord)) return;
   throw refused(
     `the worker of ${dataDirectory} seems to be of pgkeeper 0.8.0 or older; nothing was changed`,
     [
       'A running cluster can take this release only from 0.9.0 on. Do not restart the worker: install 0.9.0 first.',
       'Or stop the whole cluster: docs/upgrade.md, "From 0.8.0 or older".',
-      'If the worker is newer, it cannot read its server. pgkeeper check says why.',
+      'If the worker is newer, its node is not healthy, or its role lacks rights. pgkeeper check says which.',
     ],
   );
 }

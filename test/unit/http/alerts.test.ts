@@ -241,7 +241,7 @@ const faults: readonly (readonly [
     'MasterWithoutLease',
     'without-lease',
     'critical',
-    1,
+    0.25,
     clusterOf({ n1: { state: null, observation: { gate: { state: 'open', run: '1', permit: lapse } } } }),
   ],
   ['CommitsHeld', 'commits-wait', 'critical', 1, clusterOf({ n1: { observation: { names: holdNames } } })],

@@ -7,7 +7,7 @@ import { failedCheckCode } from '../../../cluster/diagnosis/subjects/failed-chec
 import type { PublishedDiagnosis, PublishedFinding } from '../../../postgres/reports/diagnosis-file.js';
 
 /** In multiples of the usual delay, which is a minute. */
-const delays = { usual: 1, ofWorsening: 3, ofLoad: 15, ofPlannedWork: 60, ofEnd: 0.5 };
+const delays = { usual: 1, ofLostLease: 0.25, ofWorsening: 3, ofLoad: 15, ofPlannedWork: 60, ofEnd: 0.5 };
 /** A healthy cluster has these during a bulk load. */
 const loadCodes = [
   'overloaded',
@@ -19,6 +19,12 @@ const loadCodes = [
 ];
 /** One poll cannot tell these from a hiccup, so they begin as warnings. If they go on, they are problems. */
 const worseningCodes = ['archive-failing', 'archive-stalled', 'archive-suspended', 'login-in-doubt'];
+
+function delayOf(code: string): number {
+  // After the usual delay, worker_grace would have ended this fault with a failover.
+  if (code === 'without-lease') return delays.ofLostLease;
+  return loadCodes.includes(code) ? delays.ofLoad : delays.usual;
+}
 
 const outageCodes = ['unreachable', 'no-worker'];
 
@@ -127,7 +133,7 @@ export class FindingLedger {
     if (entry.isPlanned) entry.presentMs = 0;
     const hasLasted = (delay: number): boolean =>
       entry.presentMs >= delay * this.#delayMs || now - entry.since >= delays.ofPlannedWork * this.#delayMs;
-    entry.isLasting ||= hasLasted(loadCodes.includes(code) ? delays.ofLoad : delays.usual);
+    entry.isLasting ||= hasLasted(delayOf(code));
     if (worseningCodes.includes(code) && hasLasted(delays.ofWorsening))
       entry.finding = { ...finding, severity: 'problem' };
     return key;

@@ -54,11 +54,7 @@ export async function configWrite(
 ): Promise<FileWrite> {
   const before = existsSync(path) ? readFileSync(path) : Buffer.alloc(0);
   const old = before.toString();
-  if (
-    ['', text, haproxyPointer].includes(old) ||
-    ownHashes.includes(hashOf(old)) ||
-    (await isPackageDefault(path, before))
-  )
+  if (old === '' || old === text || ownHashes.includes(hashOf(old)) || (await isPackageDefault(path, before)))
     return writeOf(path, text);
   const move = `run mv ${path} ${path}.mine, and repeat this command`;
   if (!old.includes(proxyMark))

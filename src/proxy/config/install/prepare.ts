@@ -180,11 +180,12 @@ export async function prepare(
     service.unit,
     hashOf(proxyDropIn(service, folder, start)),
   ]);
+  const pointer = manager === null ? [] : [[haproxyService.configFile, hashOf(haproxyPointer)]];
   const savedWith = (loaded: readonly Program[]): FileWrite => ({
     path: join(folder, savedFileName),
     text: formatSaved({
       ...files.saved,
-      hashes: { ...files.saved.hashes, ...Object.fromEntries(dropIns) },
+      hashes: { ...files.saved.hashes, ...Object.fromEntries([...dropIns, ...pointer]) },
       installation: {
         followsNode,
         pools:
