@@ -103,6 +103,8 @@ const otherNames: readonly string[] = [
   'pgkeeper-fence.conf pgkeeper-host.conf pgkeeper-untracked.conf pgkeeper-upgrade.conf',
   // In the repository of the backups.
   'pgkeeper-retention.conf',
+  // The chart's templates.
+  'pgkeeper.bind pgkeeper.poolShare pgkeeper.haproxyRules',
   // Not files.
   'pgkeeper-backup pgkeeper-disk-probe pgkeeper-fetch pgkeeper-no-server pgkeeper-stays pgkeeper.node_info_seqno_seq',
   'pgkeeper-volume-lock pgkeeper-pool',

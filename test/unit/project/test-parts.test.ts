@@ -25,7 +25,7 @@ test('--full has npm test, what CI always runs, and the main test of each featur
   const { alwaysInCi } = await script('ci-always.mjs');
   const full = listed('--full').map(nameOf);
   const features = readFileSync(join(packageFolder, 'CONTRIBUTING.md'), 'utf8').match(
-    /(?<=`)(parallel|serial|servers)\/[\w-]+(?=` \|$)/gm,
+    /(?<=`)(parallel|serial|servers)\/[\w/-]+(?=` \|)/gm,
   );
   assert.ok(features !== null && features.length >= 20);
   const wanted = [...listed(), ...alwaysInCi, ...features.map((name) => `integration/${name}`)];
