@@ -67,7 +67,7 @@ async function initSized(host: PrivateHost, more: object): Promise<string> {
   };
   const script = `const options = ${JSON.stringify(options)};
     const ready = await (${from('init/preparation')}).prepareInit(options);
-    if (!options.dryRun) await (${from('host/plan')}).runSteps((${from('init/init')}).initSteps(ready, options));
+    if (!options.dryRun) await (${from('../host/machine/plan')}).runSteps((${from('init/init')}).initSteps(ready, options));
     console.error(ready.notes.join('\\n'), ready.memorySteps.length, 'steps for the memory');`;
   return (await host.succeed(`${shellWord(process.execPath)} --input-type=module -e ${shellWord(script)}`))
     .err;
