@@ -50,6 +50,7 @@ import {
   workerConninfo,
 } from '../../host/machine/server-settings.js';
 import { type Login, withSuperuser } from '../../host/machine/superuser.js';
+import { isUnused } from '../../host/machine/unused-server.js';
 import { portInUse } from '../../host/machine/used-port.js';
 import { managersSlot, readInheritance } from '../../host/node/former-manager.js';
 import { type GatePlan, planGate } from '../../host/node/gate-setting.js';
@@ -77,10 +78,12 @@ import { isOn } from '../../settings/cluster/needs.js';
 import { riskWarnings } from '../../settings/cluster/risks.js';
 import { maskRuleError } from '../../settings/hba/secrets.js';
 import { refused, wrongUsage } from '../../terminal/exit-codes.js';
+import { isSupervised } from '../../terminal/supervisor.js';
 import { messageOf } from '../../text/error-text.js';
 import { checksumsSetting, mayEnableChecksums } from './checksums.js';
 import { lackingSettings, type MasterFacts, readMasterFacts, replacementNotes } from './facts.js';
 import { memorySteps, noSizing, planMemory } from './memory.js';
+import { queryStatisticsUnless } from './query-statistics.js';
 import {
   commandLineOf,
   type InitValidation,
@@ -212,7 +215,12 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...(directory?.contents.entries ?? []).map(({ name }) => name),
     ...Object.keys(request.settings),
   ];
-  const gate = planGate({ dataDirectory, binDirectory }, directory?.contents.entries ?? [], request.settings);
+  // In a container, the image and its first-start scripts choose the libraries.
+  const isNewCluster =
+    !isSupervised() &&
+    (directory === null || (isAdopted && options.restart === true && (await isUnused(directory, owner))));
+  const given = { ...(isNewCluster ? queryStatisticsUnless(named, binDirectory) : {}), ...request.settings };
+  const gate = planGate({ dataDirectory, binDirectory }, directory?.contents.entries ?? [], given);
   const isGatePending =
     gate.loads && facts !== null && !loadsGate(facts.settings[preloadSetting]?.setting ?? '');
   // With further nodes, that takes `pgkeeper restart`.
@@ -249,7 +257,7 @@ export async function prepareInit(options: InitOptions): Promise<PreparedInit> {
     ...earlier,
     ...part.settings,
     ...settingsOfFlags(options),
-    ...request.settings,
+    ...given,
     ...gate.settings,
     'pg_keeper.node_name': options.name,
     'pg_keeper.conninfo': workerConninfo(workerRole, options.dbname, passfile),

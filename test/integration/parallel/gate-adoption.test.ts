@@ -48,7 +48,7 @@ test('adopted servers get the gate at their next restart, and a clone starts wit
 
   cpSync(built, lib, { recursive: true });
   assert.match(await init(), /One restart is still owed.*restart --pending\s*$/s);
-  assert.equal(await librariesOf(n1), '');
+  assert.equal(await librariesOf(n1), 'pg_stat_statements');
   assert.match(await init('--restart'), /restart the server, for .*shared_preload_libraries/);
   assert.equal(await librariesOf(n1), 'auto_explain, pg_keeper');
 

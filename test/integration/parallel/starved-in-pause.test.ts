@@ -46,7 +46,7 @@ describe('a paused master with sync off and without the commit gate', () => {
     await cluster.create();
     const n1 = cluster.node('n1');
     assert.deepEqual(await n1.server.query('show shared_preload_libraries'), [
-      { shared_preload_libraries: '' },
+      { shared_preload_libraries: 'pg_stat_statements' },
     ]);
     await cluster.run(n1, 'pause');
     await n1.worker.stop();
