@@ -16,6 +16,7 @@ import { type ClusterAccess, clusterAccessOf } from './cluster-access.js';
 import { registeredCluster } from './inspect.js';
 import { configWrite, dropInWrite, hashesIn } from './install/host-files.js';
 import { planInstall, refuseInterruption, withUpdateLock } from './install/install.js';
+import { refuseConfinedHaproxy } from './install/selinux.js';
 import { readUnit, refuseActiveSocket, refuseOtherConfig, refuseUsedPort } from './install/units.js';
 import { refuseOldPool } from './install/validate.js';
 import { refuseLendingServer } from './lending.js';
@@ -99,6 +100,7 @@ async function refuseUnfitHost(
   const [haproxy, pool] = [await readUnit(haproxyService), await readUnit(poolService)];
   await refuseOldPool(pool);
   await refuseActiveSocket();
+  await refuseConfinedHaproxy(true);
   for (const unit of [haproxy, pool]) {
     await configWrite(unit.service, '', ownHashes);
     if (readFileOrEmpty(unit.service.dropIn) !== '') dropInWrite(unit.service, folder, ownHashes, null);

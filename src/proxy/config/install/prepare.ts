@@ -38,6 +38,7 @@ import { configWrite, dropInWrite, haproxyPointer, hashesIn, isInPlace } from '.
 import { chooseBind, listenAddressOf, ownNodeAddress, ownNodeNames } from './own-address.js';
 import { findOtherPools, type OtherPools } from './registration.js';
 import { consoleLogin, inspectPool, type RunningPool, reachableHost } from './running-pool.js';
+import { refuseConfinedHaproxy } from './selinux.js';
 import { type Action, actionFor } from './services.js';
 import {
   directClientsOf,
@@ -298,6 +299,7 @@ async function filesOf(
 
 async function prepareHaproxy(unit: Unit, context: Context): Promise<Program> {
   const { request, found, files, master, host, manager } = context;
+  await refuseConfinedHaproxy(manager !== null);
   const { isLoaded, ...rest } = await filesOf(unit.service, ['haproxy.cfg'], context);
   const [write, read] = [
     { host, port: request.writePort },
