@@ -9,6 +9,7 @@ import { mayHaveLeftRecovery } from './election/election-round.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
 import { matchesNodeName } from './formats/worker-names.js';
 import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
+import { isLeftAlone } from './lease/pause.js';
 import { isSpared } from './lease/permit.js';
 import { linkOf, masterLink, ownLink, votersOf } from './links/links.js';
 import type { Master } from './model/master-state.js';
@@ -31,6 +32,8 @@ export interface NodeView {
   readonly isPrimary: boolean;
   /** The local server has a valid permit, so it stays master without the lease or this worker. */
   readonly hasPermit?: boolean;
+  /** A pause is in force on a majority, so this master keeps running without this worker, and nobody is elected. */
+  readonly isLeftAlone?: boolean;
   /** The local server must get no new writers. False with a permit, and until a new worker has polled it. */
   readonly hasSteppedDown?: boolean;
   /** The local server is a standby that is fit for reads. It need not be streaming, but it is not cut off from a master. */
@@ -96,6 +99,7 @@ export function nodeView(k: Keeper, now: number): NodeView {
     state: stateName(k),
     isPrimary,
     hasPermit,
+    ...(isLeftAlone(k) && { isLeftAlone: true }),
     hasSteppedDown: !isPrimary && !hasPermit && !isUnpolled(k),
     isReplica,
     isCutOff: local !== null && servesReads(k, local) && isSeenCutOff(k),

@@ -74,10 +74,10 @@ export function roleChecks(node: NodeSource): Routes {
 function steppedDownRoute(node: NodeSource): Route {
   const no = textAnswer(503, 'no');
   const stays = { ...no, headers: { ...no.headers, 'pgkeeper-stays': 'yes' } };
-  const answerFor = ({ hasSteppedDown, isPrimary, hasPermit }: NodeView): Answer => {
+  const answerFor = ({ hasSteppedDown, isPrimary, hasPermit, isLeftAlone }: NodeView): Answer => {
     if (hasSteppedDown !== false) return textAnswer(200, 'yes');
     // A proxy remembers the header, and nothing protects the commits of such a master once its worker is gone.
-    return isPrimary && hasPermit !== true ? no : stays;
+    return isPrimary && hasPermit !== true && isLeftAlone !== true ? no : stays;
   };
   return {
     isOpen: true,
