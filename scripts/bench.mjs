@@ -8,7 +8,7 @@ installDependencies();
 const given = await withServer(process.argv.slice(2));
 const runs = (cases) =>
   !given.some((one) => /^--(only|help)\b/.test(one)) || given.some((one) => cases.test(one));
-if (runs(/\b(applications|lostpool)\b/)) await Programs.prepare(['applications']);
+if (runs(/\b(applications|connect)\b/)) await Programs.prepare(['applications']);
 compile();
 build();
 // Those tests name the proxies, Patroni, etcd and pgBackRest.

@@ -57,7 +57,7 @@ function debian12Clients(place) {
 /** Python with Django and psycopg, PHP with PDO, and Ruby with Rails. */
 function debian13Frameworks(place) {
   const packages = [
-    ...['python3-django', 'python3-psycopg', 'php-cli', 'php-pgsql'],
+    ...['python3-django', 'python3-dj-database-url', 'python3-psycopg', 'php-cli', 'php-pgsql'],
     ...['ruby-railties', 'ruby-activerecord', 'ruby-pg'],
   ];
   return installLaunchers({ what: 'Django, Rails and PHP', from: 'Debian 13', place }, (work) => {
@@ -105,6 +105,27 @@ function npmKnex(place) {
     const node = ['env', `NODE_PATH=${join(place, 'node_modules')}`, 'node'];
     return { 'node-with-knex': node, knex: [...node, join(place, 'node_modules/knex/bin/cli.js')] };
   });
+}
+
+/** A Node.js whose `require` finds graphile-worker. */
+function npmQueue(place) {
+  return installLaunchers({ what: 'graphile-worker', from: 'npm', place }, (work) => {
+    mkdirSync(work, { recursive: true });
+    output('npm', [
+      'install',
+      `--prefix=${place}`,
+      '--ignore-scripts',
+      '--no-audit',
+      'graphile-worker@0.16.6',
+    ]);
+    return { 'node-with-queue': ['env', `NODE_PATH=${join(place, 'node_modules')}`, 'node'] };
+  });
+}
+
+/** Like `installFrameworks`, for test/hosts/connect. */
+export function installWebApplications(folder) {
+  const folders = [debian13Frameworks(join(folder, 'debian-13-frameworks')), npmQueue(join(folder, 'queue'))];
+  return folders.includes(null) ? null : folders;
 }
 
 /** Installs them all below `folder`, once. Returns the folders for PATH, or null if one cannot be had. */

@@ -1,12 +1,14 @@
 // `npm run hosts [-- PATTERN]`: installs the .deb or .rpm on Debian hosts with systemd as PID 1, and runs test/hosts.
 // The hosts are systemd-nspawn containers in network namespaces, so this needs root.
 // test/hosts/applications, frameworks and libraries run on loopback, and need neither those hosts nor root.
-// test/hosts/applications-lost-host and -one-name make network namespaces of their own, and are skipped without root.
+// test/hosts/applications-lost-host makes network namespaces of its own, and is skipped without root.
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readArguments, wrongUsage } from './arguments.mjs';
+import { installWebApplications } from './frameworks.mjs';
 import { baseImage, debian12, debian13 } from './hosts/base-image.mjs';
 import { buildOnDebian13 } from './hosts/debian-13-builder.mjs';
 import { redHatTools, withRedHatServer } from './hosts/red-hat.mjs';
@@ -35,7 +37,7 @@ const onHosts = jobs.filter(
   (job) => ![...withApplications, ...withFrameworks, ...withLibraries].includes(job),
 );
 const onDebian13 = onHosts.filter(({ name }) =>
-  /^hosts\/(guide|growth|growth-last-release|whole-restore|lifecycle|last-release|idle-cost|pools|removed-units|routine-tasks)$/.test(
+  /^hosts\/(guide|connect|growth|growth-last-release|whole-restore|lifecycle|last-release|idle-cost|pools|removed-units|routine-tasks)$/.test(
     name,
   ),
 );
@@ -113,9 +115,14 @@ function runOnDebian13() {
       bundled: build('bundled', { isBundled: true }),
     }),
   });
+  const applications = onDebian13.some(({ name }) => name === 'hosts/connect')
+    ? (installWebApplications(join(root, 'build', 'programs')) ??
+      wrongUsage('hosts/connect needs apt and npm', usage))
+    : [];
   const isUpgrade = ({ name }) => name.endsWith('last-release');
   return runOnHosts('Debian 13 with PostgreSQL 17', onDebian13, {
     PGKEEPER_HOSTS_IMAGE: baseImage(folder, debian13),
+    PATH: [...applications, process.env.PATH].join(':'),
     PGKEEPER_HOSTS_MAJOR: String(debian13.major),
     PGKEEPER_HOSTS_DEB: build('system'),
     PGKEEPER_HOSTS_OTHER_DEBS: JSON.stringify(onDebian13.some(isUpgrade) ? others() : {}),

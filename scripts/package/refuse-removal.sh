@@ -8,6 +8,7 @@ refuse_removal() {
     printf '%s\n' "$users" | sed 's/^/    /'
     echo "  Without its worker, a master is stopped. Run this for each data directory, then remove the package:"
     echo "    pgkeeper uninstall -D DIR"
+    echo "  On an application's host, run instead: systemctl disable --now pgkeeper-connect"
   } >&2
   return 1
 }

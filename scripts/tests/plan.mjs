@@ -50,6 +50,7 @@ export const fullList = [
   'integration/parallel/logical-slots',
   'integration/parallel/major-upgrade',
   'integration/parallel/proxy/managed-proxies',
+  'integration/parallel/proxy/connect',
   'integration/parallel/pages',
   'integration/parallel/password',
   'integration/parallel/replicas',

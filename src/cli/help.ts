@@ -13,7 +13,7 @@ const examples = `\
 /** What `pgkeeper --help` shows. `pgkeeper help commands` shows all. */
 const mainCommands =
   `init join run status check explain events switchover restart maintenance set hba upgrade del-node
-  backup restore failover rebuild uri help`.split(/\s+/);
+  backup restore failover rebuild connect help`.split(/\s+/);
 
 const overviewFooter = `
 Examples:

@@ -17,6 +17,7 @@ import {
   withRightsForName,
 } from '../process/files/user-rights.js';
 import { addProxyConfig } from '../proxy/command.js';
+import { addConnect } from '../proxy/connect/command.js';
 import { addUri } from '../proxy/uri/command.js';
 import { addRestore } from '../restore/command.js';
 import type { Finish } from '../terminal/exit-codes.js';
@@ -98,6 +99,7 @@ function addCommands(program: Command, finish: Finish): void {
   addNodes(program, finish);
   addWitnesses(program, finish);
   addClone(program, finish);
+  addConnect(program, finish);
   addUri(program, finish);
   addProxyConfig(program, finish);
 

@@ -9,6 +9,7 @@ import { failoverTimeMs } from '../core/model/types.js';
 import type { NodeView } from '../core/node-view.js';
 import { HeldChecks } from '../http/held-checks.js';
 import { DecisionTally } from '../http/metrics/decision-tally.js';
+import { clusterIdOf } from '../http/own-cluster.js';
 import { Scheduler } from '../jobs/scheduler.js';
 import { situationAtStart, situationOf } from '../jobs/situation.js';
 import { decisionLog, type Logger } from '../logging.js';
@@ -203,6 +204,7 @@ export class Daemon {
         // A request must not run a turn: the listener would catch the error of a broken invariant.
         isLive: () => !this.#stopping,
         clusterName: () => this.settings.clusterName || 'pgkeeper',
+        systemIdentifier: () => this.#worker.registry && clusterIdOf(this.#worker.registry),
         version: programVersion(),
         removal: () => this.#hooks.removal.peek(),
         hasPatroniMetrics: () => this.settings.patroniMetrics,
@@ -216,6 +218,8 @@ export class Daemon {
         hostConditions: () => this.#jobs.parts.hostWatch.conditions,
         backup: () => this.#jobs.parts.backups.watch.status(),
         logins: () => this.#jobs.parts.logins.figures,
+        registered: () => this.#worker.registry?.nodes ?? [],
+        poolTakesClients: () => this.#jobs.parts.proxies.takesClients(),
         findings: () => this.#jobs.parts.findings.figures,
       },
       this.#logger,

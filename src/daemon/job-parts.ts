@@ -19,7 +19,7 @@ import type { KnownNode } from '../process/known-nodes.js';
 import type { LocalServer } from '../process/own-server.js';
 import { localPlatform } from '../process/platform.js';
 import { SlotMemoryFile } from '../process/slot-memory.js';
-import { proxyFeature } from '../proxy/feature.js';
+import { type ProxyFeature, proxyFeature } from '../proxy/feature.js';
 import { restoreFeature } from '../restore/feature.js';
 import { nextStartFaults } from '../settings/cluster/next-start.js';
 import type { SetLine } from '../settings/cluster/set-file.js';
@@ -142,6 +142,7 @@ export interface JobOptions {
 export interface Parts {
   readonly features: readonly Feature[];
   readonly backups: BackupFeature;
+  readonly proxies: ProxyFeature;
   /** The jobs of a standby share it. */
   readonly sessionOnMaster: SharedSession;
   readonly takeOver: TakeOverWatch;
@@ -241,6 +242,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     outcomes: new OutcomeWatch({ ...common, wake: () => scheduler.resume('outcomes') }),
     features,
     backups,
+    proxies,
     sessionOnMaster,
     logical,
     takeOver: new TakeOverWatch({

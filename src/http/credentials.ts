@@ -1,10 +1,10 @@
 /** The listener's certificate and bearer token, read from their files. No error repeats a file's contents. */
-import { createHash, timingSafeEqual } from 'node:crypto';
+import { timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { messageOf } from '../text/error-text.js';
-import { newToken, parseToken, tokenFileName } from './token.js';
+import { digestOf, newToken, parseToken, tokenFileName } from './token.js';
 
 export interface CredentialFiles {
   readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
@@ -52,9 +52,4 @@ async function readToken(path: string): Promise<string> {
   const token = parseToken(await readFile(path, 'utf8'));
   if (token === null) throw new Error(`${path} must hold one token of printable ASCII characters`);
   return token;
-}
-
-/** Digests have equal lengths, so comparing them takes constant time. */
-function digestOf(token: string): Buffer {
-  return createHash('sha256').update(token).digest();
 }

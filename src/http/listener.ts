@@ -12,7 +12,7 @@ import {
   readTokenDigest,
 } from './credentials.js';
 import { documentedPath } from './patroni-paths.js';
-import { type Answer, type Routes, textAnswer } from './route.js';
+import { type Answer, type Routes, textAnswer, withHeader } from './route.js';
 
 export interface ListenerOptions extends CredentialFiles {
   /** Null = every address. */
@@ -107,13 +107,10 @@ async function answerOf(
     return withHeader(textAnswer(401, tokenAdvice), 'www-authenticate', 'Bearer');
   const state = request.headers['x-haproxy-server-state'];
   return route.answer(new URLSearchParams(query), hasToken, request.socket.remoteAddress, {
+    tokenDigest: credentials.tokenDigest,
     isSeenUp: typeof state === 'string' ? state.startsWith('UP') : undefined,
     keepOpen: (released) => connections.keepOpen(request.socket, released),
   });
-}
-
-function withHeader(answer: Answer, name: string, value: string): Answer {
-  return { ...answer, headers: { ...answer.headers, [name]: value } };
 }
 
 function send(response: http.ServerResponse, { status, headers, body }: Answer): void {

@@ -8,8 +8,10 @@ export interface Answer {
   readonly body: string | Buffer;
 }
 
-/** What a held role check needs of its connection. */
+/** What a route may need of its connection. */
 export interface Caller {
+  /** For signed requests. Null if the listener asks for no token. */
+  readonly tokenDigest?: Buffer | null;
   /** HAProxy's `http-check send-state`: whether it takes this node for up. */
   readonly isSeenUp: boolean | undefined;
   /** The listener does not close the connection to make room, until `released` resolves. */
@@ -46,6 +48,8 @@ export interface NodeSource {
   /** The node at this moment. */
   readonly view: () => NodeView;
   readonly clusterName: () => string;
+  /** Null until the worker has read the registry. */
+  readonly systemIdentifier?: () => string | null;
   /** False once the worker stops. A hung worker gives no answer, because it shares the event loop. */
   readonly isLive: () => boolean;
   readonly version: string;
@@ -71,4 +75,8 @@ export function patroniAnswer(value: unknown, status = 200): Answer {
 
 export function textAnswer(status: number, text: string): Answer {
   return { status, headers: { 'content-type': 'text/plain; charset=utf-8' }, body: `${text}\n` };
+}
+
+export function withHeader(answer: Answer, name: string, value: string): Answer {
+  return { ...answer, headers: { ...answer.headers, [name]: value } };
 }

@@ -28,7 +28,12 @@ interface ProxyContext extends FeatureContext<JobName> {
   readonly onNewCertificate: () => void;
 }
 
-export function proxyFeature(context: ProxyContext): Feature<JobName> {
+export interface ProxyFeature extends Feature<JobName> {
+  /** Whether the pool on this host takes new clients. */
+  readonly takesClients: () => Promise<boolean>;
+}
+
+export function proxyFeature(context: ProxyContext): ProxyFeature {
   const { scheduler, situation, logger } = context;
   const pools = new PoolWatch(context);
   const closing = new PoolClosing(context);
@@ -94,6 +99,7 @@ export function proxyFeature(context: ProxyContext): Feature<JobName> {
       },
     ],
     report: () => ({ ...proxies.report, poolFaults: pools.faults }),
+    takesClients: () => closing.takesClients(),
     faults: () => updates.faults,
     endDates: () => updates.endDates,
     onSituation(before, now) {

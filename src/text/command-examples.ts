@@ -134,6 +134,10 @@ const examples: Readonly<Record<string, readonly Example[]>> = {
       "clone --from 'host=db1 user=pgkeeper' -D /data --name n4 --register",
     ],
   ],
+  connect: [
+    ["Run as a service on an application's host", 'connect --install 10.0.0.1,10.0.0.2,10.0.0.3'],
+    ['Run in a terminal or a sidecar container', 'connect db1,db2,db3 --token-file /run/secrets/token'],
+  ],
   uri: [
     ['Print a URI for a Python application', 'uri --driver psycopg --client-user app --client-dbname shop'],
     ['Print the certificate with which clients verify the pools', 'uri --ca'],

@@ -19,11 +19,11 @@ import { whyNoUpgrade } from '../support/upgrade-scene.js';
 import { measureApplications } from './applications.js';
 import { measureLostHosts, measureRestoreTest } from './backups.js';
 import { measureClientPath } from './client-path.js';
+import { measureConnect } from './connect.js';
 import { type Figure, figureTables, merged, type Results, ratioTable } from './figure.js';
 import { measureGate } from './gate.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureLoads, measureMaxLoads } from './load.js';
-import { measureLostPool } from './lost-pool.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
 import { Comparison } from './peers/comparison.js';
 import { measurePeers, peerParts } from './peers/schedule.js';
@@ -110,7 +110,7 @@ const cases = {
     runs: 3,
     what: "five drivers' pools in a switchover, a rolling restart, a crash and a freeze",
   },
-  lostpool: { runs: 3, what: "five drivers with the pools' URI while a pool's host goes silent; needs root" },
+  connect: { runs: 3, what: 'five drivers behind pgkeeper connect while a host goes silent; needs root' },
   peers: { runs: 5, what: 'faults and the idle cost, beside Patroni; its CPU limit needs root' },
 } as const;
 type CaseName = keyof typeof cases;
@@ -312,8 +312,8 @@ await run(
 );
 await run(['applications'], (runs) => measureApplications(site, runs), whyNoApplications);
 await run(
-  ['lostpool'],
-  (runs) => measureLostPool(site, runs),
+  ['connect'],
+  (runs) => measureConnect(site, runs),
   () => whyNoHosts() ?? whyNoApplications(),
 );
 const peers = new Comparison();

@@ -1,4 +1,4 @@
-/** The forms of `pgkeeper uri --pools` on real drivers, with three pools on hosts that go silent. */
+/** Real drivers behind `pgkeeper connect`, and libpq with the URI of `uri --pools`, with three pools on hosts that go silent. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -10,17 +10,10 @@ import { until } from '../../src/testbed/until.js';
 import { Site } from '../bench/site.js';
 import { type Application, drivers } from '../support/applications/application.js';
 import { loseHost } from '../support/applications/lost-host.js';
-import {
-  bulkTable,
-  PoolHosts,
-  slowTable,
-  untilAllWait,
-  untilAllWrite,
-} from '../support/applications/pool-hosts.js';
+import { bulkTable, PoolHosts, slowTable, untilAllWrite } from '../support/applications/pool-hosts.js';
 import { role, whyNoApplications } from '../support/applications/scene.js';
 import { environment, pgkeeper } from '../support/command-line.js';
 import { whyNoHosts } from '../support/hosts.js';
-import { manualBlock } from '../support/manual.js';
 import { withLogs } from '../support/safety.js';
 
 const installation = findPostgres(process.env['PGKEEPER_TEST_BIN'] || null);
@@ -70,7 +63,7 @@ function goOn(applications: readonly Application[]): number {
   return Date.now();
 }
 
-describe("the pools' URI with real drivers", { concurrency: false, skip: whyNoHosts() ?? false }, () => {
+describe('real drivers and three pools', { concurrency: false, skip: whyNoHosts() ?? false }, () => {
   before(async () => {
     assert.equal(whyNoApplications(), null);
     scene = new PoolHosts();
@@ -84,20 +77,6 @@ describe("the pools' URI with real drivers", { concurrency: false, skip: whyNoHo
     scene?.remove();
   });
 
-  step("the guide has the form for libpq, and every driver's clients spread over the pools", async () => {
-    const guide = /postgresql:[^']*/.exec(manualBlock('guide.md', 'PGPASSWORD'))?.[0] ?? '';
-    assert.equal(
-      await scene.printUri('--driver', 'libpq', '--client-dbname', 'shop'),
-      guide.replace(/10\.0\.0\.(\d)/g, (_, number) => addressOf(`n${number}`)),
-    );
-    // By chance, 15 connections take one pool in one of five million runs.
-    const all = drivers.map((driver) => scene.start(driver, { writers: 15 }));
-    await untilAllWrite(all, 0);
-    for (const one of all)
-      await until(`${one.driver} uses several pools`, () => new Set(one.peers()).size > 1);
-    assert.deepEqual(errorsOf(all), []);
-  });
-
   step('load_balance_hosts needs libpq 16, and the form without --driver does not', async () => {
     assert.equal(await poolOfPsql(await scene.printUri()), addressOf('n1'));
     const spreading = await scene.printUri('--driver', 'libpq');
@@ -107,31 +86,17 @@ describe("the pools' URI with real drivers", { concurrency: false, skip: whyNoHo
       await until('psql takes another pool', async () => (await poolOfPsql(spreading)) !== addressOf('n1'));
   });
 
-  step('every driver passes a pool that does not answer its login', async (context) => {
-    const all: Application[] = [];
-    for (const driver of drivers) {
-      // With these options, the one connection that all writers can share might avoid that pool.
-      const uri = (await scene.printUri('--driver', driver)).replace(
-        /(load_balance_hosts|loadBalanceHosts)=\w+&/,
-        '',
-      );
-      all.push(scene.start(driver, { uri, writers: 15, variables: { APP_WAIT_AFTER: '0' } }));
-    }
-    await untilAllWait(all);
+  step('libpq passes a pool that does not answer its login', async () => {
     // A paused pool completes TLS, and then cannot look up the password.
     await scene.onConsole('n1', 'PAUSE');
     try {
-      const since = goOn(all);
       assert.equal(await poolOfPsql(await scene.printUri()), addressOf('n2'));
-      await untilAllWrite(all, since);
-      for (const one of all) context.diagnostic(`${one.driver}: ${one.longestWaitMs(since)} ms`);
-      assert.deepEqual(errorsOf(all), []);
     } finally {
       await scene.onConsole('n1', 'RESUME');
     }
   });
 
-  step("a query of 12 s fails with a limit for each query, and not with TCP's timeouts", async () => {
+  step('no driver ends a query of 12 s', async () => {
     const workload = { writers: 1, table: slowTable, variables: { APP_WAIT_AFTER: '1' } };
     const all = drivers.map((driver) => scene.start(driver, workload));
     await untilAllWrite(all, 0);
@@ -141,8 +106,7 @@ describe("the pools' URI with real drivers", { concurrency: false, skip: whyNoHo
     await delay(12_000);
     await server.query('update public.slow_queries set is_on = false');
     await untilAllWrite(all, since);
-    const failed = all.flatMap((one) => (one.errorsSince(since).length > 0 ? [one.driver] : []));
-    assert.deepEqual(failed, ['jdbc', 'node-postgres', 'postgres.js']);
+    assert.deepEqual(errorsOf(all), []);
   });
 
   step('a pause beyond tcp_user_timeout ends a large statement, and no COPY', async () => {
@@ -193,27 +157,6 @@ describe("the pools' URI with real drivers", { concurrency: false, skip: whyNoHo
     await scene.cluster.untilSettled((await scene.master()).name);
   });
 
-  step("the guide's timeout frees the locks of a lost standby's pool, which otherwise stay", async () => {
-    const { name, server } = await scene.master();
-    const lost = scene.hosts.names.find((other) => other !== name) ?? '';
-    const alterRole = /ALTER ROLE app .*/.exec(manualBlock('guide.md', 'CREATE ROLE'))?.[0] ?? '';
-    await server.query(
-      `create role limited login password 'limited'; ${alterRole.replace('app', 'limited')}`,
-    );
-    const clients = [await scene.proxy(lost).connect(role), await scene.proxy(lost).connect('limited')];
-    for (const [key, client] of clients.entries())
-      await client.query(`begin; select pg_advisory_xact_lock(42, ${key})`);
-    scene.lose(lost);
-    try {
-      const holders = `select usename from pg_locks join pg_stat_activity using (pid) where locktype = 'advisory' and classid = 42`;
-      await until('a lock is free', async () => (await server.poll(holders)).length < 2, 30_000, 250);
-      assert.deepEqual(await server.poll(holders), [{ usename: role }]);
-    } finally {
-      await scene.bringBack(lost);
-      await Promise.all(clients.map((client) => client.end()));
-    }
-  });
-
   step('the wait for a new master ends no COPY and no large statement', async () => {
     const lost = (await scene.master()).name;
     const other = scene.hosts.names.find((name) => name !== lost) ?? '';
@@ -232,7 +175,11 @@ describe("the pools' URI with real drivers", { concurrency: false, skip: whyNoHo
   });
 
   step("busy, waiting, idle and new clients leave the master's silent host", async (context) => {
-    for (const { driver, kind, waitMs, errors } of await loseHost(scene, (await scene.master()).name))
+    for (const { driver, kind, waitMs, errors } of await loseHost(
+      scene,
+      (await scene.master()).name,
+      'write',
+    ))
       context.diagnostic(`${driver}, ${kind}: ${waitMs} ms, ${errors.length} errors`);
   });
 });

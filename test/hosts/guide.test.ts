@@ -5,7 +5,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import pg from 'pg';
 import { until } from '../../src/testbed/until.js';
 import { prepareEmptyHost } from '../support/empty-hosts.js';
-import { adapt, passwordIn, poolLogin, startPager, typeOn, verifiesServers } from '../support/guide-hosts.js';
+import {
+  adapt,
+  connectByGuide,
+  passwordIn,
+  poolLogin,
+  startPager,
+  typeOn,
+  verifiesServers,
+} from '../support/guide-hosts.js';
 import { manualBlock, manualBlocks } from '../support/manual.js';
 import { debian, PackagedCluster } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
@@ -44,13 +52,15 @@ const follow = async (...examples: readonly string[]) => {
 const untilAlert = (pattern: RegExp) =>
   until(`an alert has ${pattern}`, () => alerts.some((one) => pattern.test(one)), 240_000);
 
-/** Writes with the guide's URI. */
-async function assertWritesFrom(host: SystemdHost) {
-  const command = adapt(manualBlock('guide.md', 'PGPASSWORD')).replace(
-    'CREATE TABLE orders AS',
-    'INSERT INTO orders',
-  );
-  assert.equal(await host.run(command), 'INSERT 0 1');
+let application: SystemdHost;
+let initOutput = '';
+
+/** On the application's host, with the guide's URL. */
+const asApplication = (sql: string) =>
+  application.run(`psql postgresql://app:APP_PASSWORD@127.0.0.1:5000/shop -c '${sql}'`);
+
+async function assertApplicationWrites() {
+  assert.equal(await asApplication('INSERT INTO orders SELECT 1'), 'INSERT 0 1');
 }
 
 /** One session on each pool writes throughout `work`. */
@@ -145,6 +155,7 @@ cluster.step('install', async (note) => {
   await cluster.onAll(prepareEmptyHost);
   await follow('apt install');
   const first = await type('init');
+  initOutput = first;
   const output = [first, await type('join', passwordIn(first)), await type('join', passwordIn(first))].join(
     '\n',
   );
@@ -159,8 +170,12 @@ cluster.step('install', async (note) => {
   }
 });
 
-cluster.step('connect through the pool', async () => {
-  assert.match(await follow('CREATE ROLE', 'PGPASSWORD'), /SELECT 1/);
+cluster.step('connect the application', async () => {
+  await follow('CREATE ROLE');
+  next('pgkeeper connect');
+  application = await cluster.addHost(4);
+  assert.doesNotMatch(await connectByGuide(application, initOutput), /warning/);
+  assert.equal(await asApplication('CREATE TABLE orders AS SELECT 1 AS id'), 'SELECT 1');
   await untilEveryPoolWrites();
 });
 
@@ -182,7 +197,8 @@ cluster.step('a crash pages with its outcome, and with its end', async () => {
   const { master } = await cluster.untilWhole();
   assert.deepEqual(alerts, []);
   await follow('-m immediate');
-  await assertWritesFrom(await cluster.untilWrites(master));
+  await cluster.untilWrites(master);
+  await assertApplicationWrites();
   await untilAlert(/^server-crashed: /);
   await untilAlert(new RegExp(`^failed-over: n\\d has taken over from ${master.name} `));
   await untilAlert(/healthy again/);
@@ -282,7 +298,7 @@ cluster.step('two hosts are lost', async (note) => {
   await untilAlert(/^no-majority: /);
   assert.match(await follow('explain'), /majority/);
   await follow('--accept-data-loss');
-  await assertWritesFrom(n3);
+  await assertApplicationWrites();
   const comeBack = next('join --from 10.0.0.3');
   for (const host of [n1, n2]) {
     await host.powerOn();

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { findingDelayMs } from '../../src/daemon/jobs/findings/finding-watch.js';
 import { until } from '../../src/testbed/until.js';
 import { prepareEmptyHost } from '../support/empty-hosts.js';
-import { example, installByGuide, startPager } from '../support/guide-hosts.js';
+import { example, installByGuide, poolsUri, startPager } from '../support/guide-hosts.js';
 import { debian, PackagedCluster } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
 
@@ -13,10 +13,9 @@ const cluster = new PackagedCluster();
 const alerts: string[] = [];
 after(() => cluster.end());
 
-/** A new client with the guide's URI, which tries n1 first. Returns the address of the pool that has taken the client. */
+/** A new client with the manual's URI of all pools, which tries n1 first. Returns the address of the pool that has taken the client. */
 function connectByUri() {
-  const uri = /postgresql:\/\/[^']+/.exec(example('PGPASSWORD'))?.[0] ?? assert.fail('the guide has no URI');
-  const inOrder = uri.replace('load_balance_hosts=random', 'load_balance_hosts=disable');
+  const inOrder = poolsUri.replace('load_balance_hosts=random', 'load_balance_hosts=disable');
   const commands = `-v ON_ERROR_STOP=1 -o /dev/null -c 'select txid_current()' -c '\\echo :HOST'`;
   return cluster.named('n3').run(`PGPASSWORD=APP_PASSWORD timeout 20 psql -X ${commands} '${inOrder}'`);
 }

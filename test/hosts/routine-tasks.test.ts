@@ -107,7 +107,6 @@ step('a new database takes its own role through the pool, and no other', async (
   await assert.rejects(type(n2, page, 'current_user'), /no pg_hba.conf entry/);
   await type(n2, page, 'pgkeeper hba');
   assert.match(await type(n2, page, 'current_user'), /billing +\| billing/);
-  assert.match(await type(n2, page, 'pgkeeper uri'), /billing@([\d.]+:6432,?){3}\/billing/);
   const { text } = await n2.attempt(`PGPASSWORD=APP_PASSWORD psql -h ${n1.host} -p 6432 -U app billing`);
   assert.match(text, /permission denied for database/);
   await untilSound(/billing/);

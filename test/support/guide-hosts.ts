@@ -1,8 +1,10 @@
 /** Types the examples of docs/guide.md on hosts with systemd. Only the subnet and the webhook are replaced. */
+
 import assert from 'node:assert/strict';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { shellWord } from '../../src/text/shell-word.js';
+import { prepareEmptyHost } from './empty-hosts.js';
 import { manualBlock } from './manual.js';
 import { network, type SystemdHost } from './systemd-hosts.js';
 
@@ -34,7 +36,7 @@ export function startPager(alerts: string[] = []): string[] {
 export async function typeOn(host: SystemdHost, script: string, password = ''): Promise<string> {
   const output = await host.run(`cd; log=$(mktemp)
     isOver() { [ -e $log.status ]; }
-    { until isOver || grep -q 'Password for' $log; do sleep 0.1; done
+    { until isOver || grep -qE 'Password for|Token of' $log; do sleep 0.1; done
       isOver || echo ${shellWord(password)}
       until isOver; do sleep 0.1; done
     } | { NO_COLOR=1 script -qefc ${shellWord(`set -e; stty cols 200\n${script}`)} /dev/null > $log; echo $? > $log.status; }
@@ -52,8 +54,22 @@ export async function installByGuide(hosts: readonly SystemdHost[], exampleWith 
   let output = await typeOn(first, exampleWith('pgkeeper init --restart'));
   const password = passwordIn(output);
   for (const host of others) output += await typeOn(host, exampleWith('pgkeeper join'), password);
-  for (const words of ['CREATE ROLE', 'PGPASSWORD']) await first.run(`set -e; cd\n${exampleWith(words)}`);
+  await first.run(`set -e; cd\n${exampleWith('CREATE ROLE')}`);
+  await sqlThroughPools(first, 'CREATE TABLE orders AS SELECT 1 AS id');
   return output;
+}
+
+/** The manual's URI with all pools, for a client without `connect`. */
+export const poolsUri = adapt(manualBlock('clients.md', 'load_balance_hosts'));
+
+export const sqlThroughPools = (host: SystemdHost, sql: string) =>
+  host.run(`PGPASSWORD=APP_PASSWORD psql '${poolsUri}' -c '${sql}'`);
+
+/** The section "Connect your application", on an empty host. `output` is that of `init`. */
+export async function connectByGuide(host: SystemdHost, output: string): Promise<string> {
+  await prepareEmptyHost(host);
+  const token = /^ {2}([\da-f]{48})$/m.exec(output)?.[1] ?? assert.fail(`no token in:\n${output}`);
+  return typeOn(host, example('pgkeeper connect'), token);
 }
 
 /** Asks the running pool of that host. */

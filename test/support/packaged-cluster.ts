@@ -34,6 +34,8 @@ export const usrLocal: Layout = { data: '/usr/local/pgsql/data', unit: 'postgres
 export class PackagedCluster {
   #steps = 0;
   hosts: readonly SystemdHost[] = [];
+  /** Boots a further host, which is not one of `hosts`. */
+  addHost: (number: number) => Promise<SystemdHost> = () => assert.fail('no host has booted');
   #layouts: readonly Layout[] = [];
   #writer: Writer | null = null;
   /** The standbys that are not in synchronous_standby_names. */
@@ -56,7 +58,8 @@ export class PackagedCluster {
 
   /** The hosts' names begin with `prefix`. Returns the folder that they share. */
   async bootEmpty(layouts: readonly Layout[], prefix = 'n') {
-    const { hosts, share } = await bootHosts(layouts.length, prefix);
+    const { hosts, share, addHost } = await bootHosts(layouts.length, prefix);
+    this.addHost = addHost;
     this.hosts = hosts;
     this.#layouts = layouts;
     return share;

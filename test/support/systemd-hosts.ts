@@ -49,6 +49,11 @@ export class SystemdHost {
     return cgroupRoots.map((root) => join(root, this.#namespace));
   }
 
+  /** Runs a program of this machine in the host's network. */
+  get inNetwork() {
+    return ['ip', 'netns', 'exec', this.#namespace] as const;
+  }
+
   /** The pid of the host's systemd. */
   get #init() {
     const pid = this.#container?.pid;
@@ -191,15 +196,23 @@ export async function bootHosts(count: number, prefix = 'n') {
   mkdirSync(share);
   chmodSync(share, 0o755);
   const hosts = Array.from({ length: count }, (_, i) => new SystemdHost(i + 1, folder, prefix));
+  const further: SystemdHost[] = [];
   // This fails if another run has the bridge, before anything of that run is removed.
   ip(`link add ${bridge} address 02:82:00:00:00:fe type bridge`);
   atExit(() => {
-    for (const host of hosts) host.cutPower();
+    for (const host of [...hosts, ...further]) host.cutPower();
     tryIp(`link del ${bridge}`);
     spawnSync('rm', ['-rf', '--one-file-system', folder]);
   });
   ip(`addr add ${network}.254/24 dev ${bridge}`);
   ip(`link set ${bridge} up`);
   await Promise.all(hosts.map((host) => host.create(image)));
-  return { hosts, share };
+  /** Boots a further host, whose address ends in `number`. */
+  const addHost = async (number: number) => {
+    const host = new SystemdHost(number, folder, prefix);
+    further.push(host);
+    await host.create(image);
+    return host;
+  };
+  return { hosts, share, addHost };
 }

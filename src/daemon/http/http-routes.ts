@@ -1,9 +1,12 @@
 /** Every path of the HTTP listener, wired to its source. */
 
 import { metricsRoute } from '../../http/metrics/metrics-route.js';
+import { forOwnCluster } from '../../http/own-cluster.js';
 import { roleChecks } from '../../http/role-checks.js';
 import type { Routes } from '../../http/route.js';
 import { serverFiguresReader } from '../../postgres/upkeep/server-figures.js';
+import { nodeListPath } from '../../proxy/connect/node-list.js';
+import { nodeListRoute, poolRoute } from '../../proxy/connect/routes.js';
 import type { NodeAddress } from './any-node.js';
 import { clusterRoutes } from './cluster-routes.js';
 import { ClusterSnapshot } from './cluster-snapshot.js';
@@ -17,7 +20,10 @@ export function createRoutes(sources: RouteSources): Routes {
   const snapshot = new ClusterSnapshot(() => serversOf(sources));
   const figures = serverFiguresReader(() => sources.settings().ownConninfo);
   return new Map([
-    ...roleChecks(sources),
+    ...[...roleChecks(sources), ['/pool', poolRoute(sources.poolTakesClients)] as const].map(
+      ([path, route]) => [path, forOwnCluster(sources, route)] as const,
+    ),
+    [nodeListPath, nodeListRoute({ ...sources, poll: snapshot.latest })],
     ...clusterRoutes(sources, snapshot, () => serversOf(sources)),
     ...dashboardRoutes(sources, snapshot, () => serversOf(sources)),
     ['/in-service', inServiceRoute(sources)],

@@ -1,5 +1,6 @@
 /** What the routes of the HTTP listener read from the worker. */
 
+import type { Voter } from '../../core/model/types.js';
 import type { BackupStatus } from '../../http/metrics/backup-metrics.js';
 import type { DecisionTally } from '../../http/metrics/decision-tally.js';
 import type { FindingFigures } from '../../http/metrics/diagnosis-metrics.js';
@@ -15,6 +16,8 @@ export interface RouteSources extends NodeSource {
   readonly hostConditions: () => readonly HostCondition[];
   readonly backup: () => Promise<BackupStatus | null>;
   readonly logins: () => LoginFigures;
+  readonly registered: () => readonly Voter[];
+  readonly poolTakesClients: () => Promise<boolean>;
   readonly findings: () => FindingFigures;
   /** The other registered nodes, those that answer first. */
   readonly otherNodes: () => readonly NodeAddress[];

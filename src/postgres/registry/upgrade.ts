@@ -92,6 +92,13 @@ export async function recordEvent(
   await queryRows(client, sql, [id, node, code, sentence, JSON.stringify({ ...details, upgrade: id })]);
 }
 
+/** The system identifiers that the cluster had before its major upgrades, as far as the event log goes back. */
+export async function readFormerIdentifiers(client: pg.Client): Promise<readonly string[]> {
+  const sql = `select details ->> 'formerIdentifier' as identifier from pgkeeper.events
+    where code = 'upgraded' and details ? 'formerIdentifier' order by id`;
+  return (await queryRows<{ identifier: string }>(client, sql)).map(({ identifier }) => identifier);
+}
+
 /** Writes each text once for one node and upgrade. */
 export async function recordNotice(
   client: pg.Client,

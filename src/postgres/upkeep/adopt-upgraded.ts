@@ -49,7 +49,8 @@ export interface Adopted extends Omit<Quorum, 'voters'> {
   readonly syncWished: number;
 }
 
-const quorumSql = `select voters, sync_members as "syncMembers", sync_needed as "syncNeeded", sync_wished as "syncWished"
+const quorumSql = `select voters, sync_members as "syncMembers", sync_needed as "syncNeeded", sync_wished as "syncWished",
+    coalesce(system_identifier, promotions -> -1 ->> 'drill') as identifier
   from pgkeeper.cluster_state`;
 
 /** pg_upgrade begins again with timeline 1. A drill stays a drill, because it still has the hooks of production. */
@@ -71,7 +72,7 @@ export async function adoptUpgraded(client: pg.Client, adoption: Adoption): Prom
     client,
     'begin isolation level read committed; set local session_replication_role = origin',
   );
-  const [before] = (await queryRows(client, quorumSql)) as [Quorum & Adopted];
+  const [before] = (await queryRows(client, quorumSql)) as [Quorum & Adopted & { identifier: string }];
   const { voters, syncMembers, syncNeeded } = quorumAfterUpgrade(before, master, linked);
   await markUpgradedRows(client);
   await queryRows(client, identitySql, [JSON.stringify(voters), syncMembers, syncNeeded]);
@@ -90,7 +91,7 @@ export async function adoptUpgraded(client: pg.Client, adoption: Adoption): Prom
   await recordEvent(client, id, master, {
     code: 'upgraded',
     sentence: `the cluster was upgraded from PostgreSQL ${fromMajor} to ${toMajor}`,
-    details: { from: fromMajor, to: toMajor, linked, stoppedAt },
+    details: { from: fromMajor, to: toMajor, linked, stoppedAt, formerIdentifier: before.identifier },
   });
   await queryRows(client, 'commit');
   // The archiver gets a segment, which shows whether the archive works.

@@ -18,10 +18,10 @@ export interface HostNames {
 export async function resolveHostNames(
   nodes: readonly ProxyNode[],
   usesDns: boolean | undefined,
+  furtherHosts: readonly string[] = [],
 ): Promise<HostNames> {
-  const names = [...new Set(nodes.flatMap(({ server, listener }) => [server.host, listener.host]))].filter(
-    (host) => isIP(host) === 0 && host !== 'localhost',
-  );
+  const hosts = [...nodes.flatMap(({ server, listener }) => [server.host, listener.host]), ...furtherHosts];
+  const names = [...new Set(hosts)].filter((host) => isIP(host) === 0 && host !== 'localhost');
   const found = await Promise.all(names.map((name) => usesDns ?? isDnsName(name)));
   return { dnsNames: names.filter((_, i) => found[i]), fixedNames: names.filter((_, i) => !found[i]) };
 }

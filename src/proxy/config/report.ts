@@ -214,7 +214,7 @@ function summaryOf({ written }: Result, { isDryRun, isManaged, changes }: Instal
 function poolNotes({ request, outcome, written: { pool } }: Result): readonly string[] {
   const tls = pool?.tls;
   return [
-    'is lost with its host, so give applications all pools: pgkeeper uri --pools --driver NAME --client-user USER',
+    'is lost with its host, so run pgkeeper connect on each application host, which leads to a pool that works',
     ...(outcome === undefined
       ? [`needs PgBouncer ${oldestPgBouncer} or newer, for prepared statements`]
       : []),

@@ -1,6 +1,8 @@
 /** Writes haproxy.cfg for a cluster, and the rules that Compose and the chart share with it (deploy-files.ts). Pure. */
 
+import { sameClusterHeader } from '../../http/own-cluster.js';
 import { keepalives } from '../../settings/keepalives.js';
+import { poolPortRules } from './pool-port.js';
 
 export interface Endpoint {
   readonly host: string;
@@ -14,6 +16,11 @@ export interface ProxyNode {
   readonly server: Endpoint;
   /** The worker's HTTP listener. */
   readonly listener: Endpoint & { readonly hasTls: boolean };
+}
+
+export interface ProxyPool extends Endpoint {
+  /** The node on the pool's host, whose worker knows whether the pool works. */
+  readonly node: string | null;
 }
 
 export interface HaproxyPlan {
@@ -38,6 +45,10 @@ export interface HaproxyPlan {
   readonly lines?: readonly string[];
   /** The unit starts HAProxy as its own user. */
   readonly isUnprivileged?: boolean;
+  /** Only the workers of this cluster count. It needs workers of 0.10.0, and a new file after a major upgrade. */
+  readonly systemIdentifier?: string;
+  /** A further port, which leads to the first of these pools that works. */
+  readonly toPools?: { readonly port: number; readonly pools: readonly ProxyPool[] } | undefined;
 }
 
 export const haproxySections = ['global', 'defaults', 'resolvers', 'write', 'read'] as const;
@@ -117,7 +128,7 @@ type Repeat = (text: (node: RuleNode) => string) => string;
 
 /** What differs between hosts, Compose and the chart. Added lines begin with their line break. */
 export interface RuleSite
-  extends Pick<HaproxyPlan, 'failoverMs' | 'checkMs' | 'tcpTimeoutMs' | 'maxLagBytes'> {
+  extends Pick<HaproxyPlan, 'failoverMs' | 'checkMs' | 'tcpTimeoutMs' | 'maxLagBytes' | 'systemIdentifier'> {
   /** The workers know the proxy by this. */
   readonly name: string;
   /** The addresses of the nodes that can be master, with commas. */
@@ -157,7 +168,7 @@ export function siteOfNodes(
 }
 
 export function haproxyCfg(plan: HaproxyPlan): string {
-  const { bind, writePort, readPort, dnsNames = [] } = plan;
+  const { bind, writePort, readPort, toPools, dnsNames = [] } = plan;
   const candidates = plan.nodes.filter(({ isReplica }) => !isReplica);
   const address = (endpoint: Endpoint): string =>
     endpointText(endpoint) +
@@ -178,7 +189,7 @@ export function haproxyCfg(plan: HaproxyPlan): string {
     listed: escaped(candidates.map(({ server }) => `${server.host}:${server.port}`).join()),
     judge,
     hasLog: true,
-    maxConnections: '4000',
+    maxConnections: toPools === undefined ? '4000' : '2600',
     afterDefaultServer: ` init-addr libc,none${ownLines(plan, 'defaults')}`,
     relays: plan.nodes.flatMap((node, place) =>
       node.listener.hasTls ? tlsRelay(labelOf(node.name, place), relayOf(node), address(node.listener)) : [],
@@ -188,6 +199,21 @@ export function haproxyCfg(plan: HaproxyPlan): string {
     balance: plan.balance ?? 'leastconn',
     readLines: ownLines(plan, 'read'),
   });
+  const poolRules =
+    toPools === undefined
+      ? ''
+      : poolPortRules({
+          ...plan,
+          ...clusterWords(plan),
+          judge: `${judge}-pools`,
+          bind: endpointText({ host: bind, port: toPools.port }),
+          silence: silenceOf(plan),
+          pools: toPools.pools.map((pool) => {
+            const node = plan.nodes.find(({ name }) => name === pool.node);
+            const label = endpointText(pool).replace(/\W/g, '_');
+            return { label, server: address(pool), asking: node === undefined ? null : wordsOf(node).asking };
+          }),
+        });
   return `${plan.heading.map((line) => `# ${line}`).join('\n')}
 
 global${plan.isUnprivileged === true ? '' : changeOfUser}
@@ -197,7 +223,26 @@ global${plan.isUnprivileged === true ? '' : changeOfUser}
     # HAProxy takes every server for up until its first check, so run the first checks at once.
     max-spread-checks 1ms${ownLines(plan, 'global')}
 ${dnsNames.length > 0 ? resolversOf(plan) : ''}
-${rules}`;
+${rules}${poolRules}`;
+}
+
+function silenceOf({
+  tcpTimeoutMs = 15_000,
+  failoverMs,
+}: Pick<RuleSite, 'tcpTimeoutMs' | 'failoverMs'>): string {
+  return `tcp-ut ${Math.ceil(Math.max(tcpTimeoutMs, failoverMs) / 1000)}s`;
+}
+
+/** The start of a role check's parameters, and the line that follows its expected status. */
+function clusterWords({ systemIdentifier }: Pick<RuleSite, 'systemIdentifier'>): {
+  readonly cluster: string;
+  readonly expectCluster: string;
+} {
+  if (systemIdentifier === undefined) return { cluster: '', expectCluster: '' };
+  return {
+    cluster: `cluster=${systemIdentifier}&`,
+    expectCluster: `\n    http-check expect hdr name ${sameClusterHeader}`,
+  };
 }
 
 /** From the section `defaults` to the read port. */
@@ -205,7 +250,8 @@ export function haproxyRules(site: RuleSite): string {
   const { failoverMs, checkMs, maxLagBytes, judge, readOptions = '' } = site;
   const each: Repeat = (line) => site.forCandidates((node) => `    ${line(node)}`);
   const eachReader: Repeat = (line) => site.forReaders((node) => `    ${line(node)}`);
-  const silence = `tcp-ut ${Math.ceil(Math.max(site.tcpTimeoutMs ?? 15_000, failoverMs) / 1000)}s`;
+  const silence = silenceOf(site);
+  const { cluster, expectCluster } = clusterWords(site);
   const waitMs = waitMsOf(failoverMs);
   const retryMs = Math.min(checkMs, 1000);
   // A held check and its round trip must fit into `timeout check`, with time to spare for a busy worker.
@@ -218,7 +264,7 @@ export function haproxyRules(site: RuleSite): string {
     srvtcpka-idle 1s
     srvtcpka-cnt 1
     option httpchk
-    http-check send meth HEAD uri-lf /stepped-down?permit=1&wait=5000&seen=%[var(proc.stays${number})]
+    http-check send meth HEAD uri-lf /stepped-down?${cluster}permit=1&wait=5000&seen=%[var(proc.stays${number})]
     http-check expect status 200-599
     http-check set-var(proc.stays${number}) res.fhdr_cnt(pgkeeper-stays)
     server ${label} ${asking} inter ${checkMs}ms
@@ -261,9 +307,9 @@ export function haproxyRules(site: RuleSite): string {
 # At a start every server is up without an answer, so /primary is held only once a master has answered.
 backend primary
     option httpchk
-    http-check send meth HEAD uri-lf /primary?proxy=${site.name}&nodes=${site.listed}&alive=${site.joinLabels('%[srv_is_up(alive/', ')]')}&host=%H&pid=%pid&permit=1&wait=%[var(proc.wait)]
+    http-check send meth HEAD uri-lf /primary?${cluster}proxy=${site.name}&nodes=${site.listed}&alive=${site.joinLabels('%[srv_is_up(alive/', ')]')}&host=%H&pid=%pid&permit=1&wait=%[var(proc.wait)]
     http-check send-state
-    http-check expect status 200
+    http-check expect status 200${expectCluster}
     http-check set-var(proc.wait) int(${holdMs})
     http-check set-var(proc.master) srv_name
 ${each(({ label, asking }) => `server ${label} ${asking} inter ${checkMs}ms`)}
@@ -287,9 +333,9 @@ ${each(({ label, server }) => `server ${label} ${server} check inter ${5 * check
     server wait 127.0.0.1:1 backup
 
 backend replica
-    option httpchk HEAD /replica?${maxLagBytes === undefined ? '' : `lag=${maxLagBytes}&`}wait=${holdMs}
+    option httpchk HEAD /replica?${cluster}${maxLagBytes === undefined ? '' : `lag=${maxLagBytes}&`}wait=${holdMs}
     http-check send-state
-    http-check expect status 200
+    http-check expect status 200${expectCluster}
 ${eachReader(({ label, asking }) => `server ${label} ${asking} inter ${checkMs}ms`)}
 
 # Up while a standby has lost its master. The sessions on it then end, because they would read old rows.

@@ -1,4 +1,4 @@
-/** Talks to the master process of a managed HAProxy, over the socket of its command line. */
+/** Talks to the master process of an HAProxy, by default the managed one, over the socket of its command line. */
 
 import { connect } from 'node:net';
 import { controlSocket } from './managed.js';
@@ -6,12 +6,10 @@ import { controlSocket } from './managed.js';
 const answerMs = 10_000;
 
 /** Rejects if HAProxy does not run, or does not answer in time. */
-export function askHaproxy(command: string): Promise<string> {
+export function askHaproxy(command: string, path = controlSocket): Promise<string> {
   return new Promise((resolve, reject) => {
     let answer = '';
-    const socket = connect({ path: controlSocket, signal: AbortSignal.timeout(answerMs) }).setEncoding(
-      'utf8',
-    );
+    const socket = connect({ path, signal: AbortSignal.timeout(answerMs) }).setEncoding('utf8');
     socket.on('data', (text: string) => {
       answer += text;
     });
@@ -36,15 +34,15 @@ export function parseProcesses(shown: string): HaproxyProcesses {
 }
 
 /** The `description` of the file that HAProxy has loaded. Null if it has none. */
-export async function loadedDescription(): Promise<string | null> {
-  return /^description: (.+)$/m.exec(await askHaproxy('@1 show info'))?.[1] ?? null;
+export async function loadedDescription(socket = controlSocket): Promise<string | null> {
+  return /^description: (.+)$/m.exec(await askHaproxy('@1 show info', socket))?.[1] ?? null;
 }
 
 /** The number at the end of a label changes when an earlier node is removed. */
 const serverKey = (backend: string, label: string): string =>
   `${backend}/${label.replace(/\.\d+(?=(-as-master)?$)/, '')}`;
 
-const clientBackends = ['write', 'read'];
+const clientBackends = ['write', 'read', 'pool'];
 const [stateDown, stateColumn] = ['0', 5];
 
 /**

@@ -10,15 +10,16 @@ import { askHaproxy, parseProcesses, sessionsToEnd } from '../files/haproxy-cont
 /** HAProxy reads a line of commands into one buffer. */
 const sessionsPerLine = 100;
 
-export async function endFormerSessions(logger: Pick<Logger, 'info'>): Promise<Next> {
+export async function endFormerSessions(logger: Pick<Logger, 'info'>, socket?: string): Promise<Next> {
+  const ask = (command: string): Promise<string> => askHaproxy(command, socket);
   // The pool's checks report an HAProxy that is down.
-  const { former } = parseProcesses(await askHaproxy('show proc').catch(() => ''));
+  const { former } = parseProcesses(await ask('show proc').catch(() => ''));
   if (former.length === 0) return 'idle';
-  const states = await askHaproxy('@1 show servers state write; @1 show servers state read');
+  const states = await ask('@1 show servers state');
   for (const pid of former) {
-    const ids = sessionsToEnd(states, await askHaproxy(`@!${pid} show sess`));
+    const ids = sessionsToEnd(states, await ask(`@!${pid} show sess`));
     for (let first = 0; first < ids.length; first += sessionsPerLine)
-      await askHaproxy(
+      await ask(
         ids
           .slice(first, first + sessionsPerLine)
           .map((id) => `@!${pid} shutdown session ${id}`)

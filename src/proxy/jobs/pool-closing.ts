@@ -2,6 +2,7 @@
  * The job that closes a pool which does not reach the master while another pool does. A worker keeps the pool on its own
  * host, which it reaches even when the master does not. The master also keeps the pools on hosts without a node.
  */
+
 import { join } from 'node:path';
 import type pg from 'pg';
 import { nodeAtPool } from '../../cluster/polls/pool-poll.js';
@@ -22,6 +23,7 @@ import type { Settings } from '../../settings/settings.js';
 import type { Worker } from '../../worker/worker.js';
 import { admitsNoApplication, workerRolesOf } from '../files/client-rules.js';
 import { passwordInUserlist } from '../files/pgbouncer-ini.js';
+import { poolsOfferTls } from '../files/pool-greeting.js';
 import { type KeeperOptions, PoolKeeper } from './pool-keeper.js';
 import { repairUserlist } from './userlist-repair.js';
 
@@ -74,18 +76,32 @@ export class PoolClosing {
     for (const keeper of this.#keepers.values()) keeper.end();
   }
 
+  /** A pool that a switchover has paused still takes clients, and makes them wait. */
+  async takesClients(): Promise<boolean> {
+    const { nodeName, worker, settings } = this.#options;
+    const pools = settings().pgbouncer.filter(isOwnPool);
+    const nodes = worker.registry === null ? [] : await this.#nodesAt(pools, worker.registry);
+    const open = pools.filter((one, place) => nodes[place] === nodeName && !this.#keepers.get(one)?.isClosed);
+    return (await poolsOfferTls(open)) !== null;
+  }
+
   async #ownOf(pools: readonly string[], registry: Registry): Promise<readonly string[]> {
     const { nodeName, situation } = this.#options;
+    const nodes = await this.#nodesAt(pools, registry);
+    return pools.filter((_, place) => {
+      const node = nodes[place] ?? null;
+      return node === null ? situation().isMaster : node === nodeName;
+    });
+  }
+
+  async #nodesAt(pools: readonly string[], registry: Registry): Promise<readonly (string | null)[]> {
     const nodes = registry.nodes.filter(({ kind }) => kind === 'node');
     const key = [...pools, ...nodes.flatMap(({ name, conninfo }) => [name, conninfo])].join('\n');
     if (key !== this.#places.key || performance.now() > this.#places.until) {
       const found = await Promise.all(pools.map((one) => nodeAtPool(formatHostPort(one), { nodes })));
       this.#places = { key, until: performance.now() + placesForMs, nodes: found };
     }
-    return pools.filter((_, place) => {
-      const node = this.#places.nodes[place] ?? null;
-      return node === null ? situation().isMaster : node === nodeName;
-    });
+    return this.#places.nodes;
   }
 
   #keeperOptions(withSession: WithSession): KeeperOptions {

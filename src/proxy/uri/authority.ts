@@ -7,7 +7,7 @@ import { readTlsFacts } from '../../postgres/upkeep/authority.js';
 import { isSignedBy } from '../../process/certificates.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { printStderr } from '../../terminal/output.js';
-import { certificateOfPool } from './pool-tls.js';
+import { certificateOfPool } from '../files/pool-greeting.js';
 import { registeredPools } from './pools.js';
 
 export async function authorityCertificate(session: Session): Promise<string> {

@@ -20,7 +20,7 @@ export function addUri(program: Command, finish: Finish): void {
     .addOption(
       new Option(
         '--pools',
-        'list the PgBouncer pools instead of the nodes, and add timeouts that detect a lost host',
+        'for libpq: list the PgBouncer pools instead of the nodes, and add timeouts that detect a lost host',
       ).conflicts(['reads', 'replicas', 'targetSessionAttrs']),
     )
     .addOption(

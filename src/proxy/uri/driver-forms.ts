@@ -61,7 +61,7 @@ function asyncpgForm(parts: UriParts): DriverForm {
     leftOut,
     notes: [
       `asyncpg takes no timeout in a URI, so pass it: asyncpg.create_pool(uri, timeout=${parts.timeoutSeconds}). The URI needs asyncpg 0.28 or newer.`,
-      'asyncpg gives up at a silent node, and does not try the next. A proxy avoids that: pgkeeper proxy-config',
+      'asyncpg gives up at a silent node, and does not try the next. pgkeeper connect avoids that.',
     ],
   };
 }
@@ -76,13 +76,8 @@ function postgresJsForm(parts: UriParts): DriverForm {
   return { uri: libpqUri({ ...parts, security: known, attrs }), title: 'postgres.js', leftOut, notes: [] };
 }
 
-export function nodePostgresAdvice(timeoutSeconds: number): readonly string[] {
-  return [
-    'node-postgres takes only one host, so no URI lets it find the master. Put a proxy in front of the nodes:',
-    '  pgkeeper proxy-config --pooler --install',
-    "Connect to the pool's port, or to 5000 for LISTEN and session locks. Without a handler for errors, a lost session ends the process:",
-    `  const pool = new pg.Pool({ connectionString: 'postgresql://USER@127.0.0.1:6432/DATABASE', connectionTimeoutMillis: ${timeoutSeconds * 1000} });`,
-    "  pool.on('error', console.error).on('connect', (client) => client.on('error', console.error));",
-    'For the pools of several hosts: pgkeeper uri --pools --driver node-postgres --client-user USER',
-  ];
-}
+export const nodePostgresAdvice: readonly string[] = [
+  "node-postgres takes only one host, so no URI lets it find the master. On the application's host, run:",
+  '  pgkeeper connect --install HOSTS',
+  'Then connect to 127.0.0.1:5000. docs/drivers.md has the URL and its TLS option.',
+];

@@ -1,19 +1,10 @@
 /** Reads what the URI of the pools depends on. */
 import type { Session } from '../../cluster/connection/session.js';
-import { sqlFailure } from '../../cluster/connection/sql-failure.js';
 import { pollAsked, settingsOfNode } from '../../cluster/polls/cluster-poll.js';
 import { keywordOf } from '../../core/formats/conninfo.js';
 import { isSocketHost } from '../../core/formats/conninfo-rules.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { silenceSecondsOf } from './pool-forms.js';
-import { poolsOfferTls } from './pool-tls.js';
-
-export interface Pools {
-  /** Of their consoles, which have the clients' address and port. */
-  readonly conninfos: readonly string[];
-  readonly silenceSeconds: number;
-  readonly hasTls: boolean;
-}
 
 /** The settings are alike on all nodes, so the session's node answers for the cluster. */
 export async function registeredPools(
@@ -33,13 +24,4 @@ export async function registeredPools(
     conninfos,
     silenceSeconds: silenceSecondsOf(keepaliveTimeMs * keepaliveCount, pgbouncerTimeoutMs),
   };
-}
-
-export async function readPools(session: Session): Promise<Pools> {
-  const pools = await registeredPools(session);
-  // For pools that this host does not reach: `proxy-config` gives a pool TLS if the servers have it.
-  const { rows } = await session.client.query<{ ssl: string }>('show ssl').catch((error: unknown) => {
-    throw sqlFailure(error);
-  });
-  return { ...pools, hasTls: (await poolsOfferTls(pools.conninfos)) ?? rows[0]?.ssl === 'on' };
 }

@@ -13,6 +13,7 @@ import { CommandFailure, type ExitCode, exitCodes, wrongUsage } from '../../term
 import { print, printJson, printStderr } from '../../terminal/output.js';
 import { parseDuration } from '../../text/duration.js';
 import { portOf } from '../config/options.js';
+import { poolsOfferTls } from '../files/pool-greeting.js';
 import { authorityCertificate } from './authority.js';
 import { printDashboard } from './dashboard.js';
 import {
@@ -23,8 +24,7 @@ import {
   nodePostgresAdvice,
 } from './driver-forms.js';
 import { poolFormFor } from './pool-forms.js';
-import { poolsOfferTls } from './pool-tls.js';
-import { readPools, registeredPools } from './pools.js';
+import { registeredPools } from './pools.js';
 import type { Address, SessionAttrs, UriParts } from './uri-formats.js';
 
 export interface UriOptions extends ConnectionOptions {
@@ -69,14 +69,18 @@ export async function runUri(options: UriOptions): Promise<ExitCode> {
       throw wrongUsage(
         "--pools needs --client-user, because a pool admits neither superusers nor the workers' role",
       );
+    if (options.jdbc === true || (driver !== undefined && driver !== 'libpq' && driver !== 'psycopg'))
+      throw wrongUsage(`${driver ?? 'jdbc'} cannot leave a lost host in a list of pools`, [
+        "On the application's host, run pgkeeper connect --install HOSTS, and connect to 127.0.0.1:6432. See docs/connect.md.",
+      ]);
     const form = await withSession(conninfoOf(options), (session) =>
-      poolForm(session, options, given ?? defaultTimeoutSeconds),
+      poolForm(session, { ...options, driver }, given ?? defaultTimeoutSeconds),
     );
     printForm(form, options);
     return exitCodes.done;
   }
   if (driver === 'node-postgres') {
-    const notes = nodePostgresAdvice(given ?? defaultTimeoutSeconds);
+    const notes = nodePostgresAdvice;
     if (options.json === true) printJson({ uri: null, driver, notes });
     else print(notes.join('\n'));
     return exitCodes.done;
@@ -98,11 +102,15 @@ export async function runUri(options: UriOptions): Promise<ExitCode> {
 }
 
 /** The session's TLS options are for the servers' certificates, so the pools' URI has none of them. */
-async function poolForm(session: Session, options: UriOptions, timeoutSeconds: number): Promise<DriverForm> {
+async function poolForm(
+  session: Session,
+  options: Omit<UriOptions, 'driver'> & { readonly driver: 'libpq' | 'psycopg' | undefined },
+  timeoutSeconds: number,
+): Promise<DriverForm> {
   const { security, ...login } = loginOf(session, options);
-  const { conninfos, ...pools } = await readPools(session);
+  const { conninfos, ...pools } = await registeredPools(session);
   const parts = { ...login, ...pools, places: conninfos.map(placeOf), timeoutSeconds };
-  const form = poolFormFor(options.jdbc === true ? 'jdbc' : options.driver, parts);
+  const form = poolFormFor(options.driver, parts);
   return { ...form, leftOut: security.map(([name, value]) => `${name}=${value}`) };
 }
 
@@ -147,7 +155,7 @@ const loginKeywords: ReadonlySet<string> = new Set(['sslcert', 'sslkey', 'requir
 /** The user, database and TLS options default to this session's. */
 function loginOf(
   session: Session,
-  options: UriOptions,
+  options: Omit<UriOptions, 'driver'>,
 ): Pick<UriParts, 'user' | 'password' | 'database' | 'security'> {
   const target = parseTarget(session.conninfo);
   const user = options.clientUser ?? target.user;

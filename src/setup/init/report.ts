@@ -1,8 +1,11 @@
 /** What `init` prints at its end: how the other hosts join. */
 
+import { join } from 'node:path';
 import { ownerFor } from '../../host/machine/owner.js';
 import { storedPassword, workerRole } from '../../host/machine/password.js';
 import { restartOwedText } from '../../host/node/gate-setting.js';
+import { parseToken, tokenFileName } from '../../http/token.js';
+import { readFileOrEmpty } from '../../process/read-file-or-empty.js';
 import { shellWord } from '../../terminal/command-advice.js';
 import { print, printStderr } from '../../terminal/output.js';
 import type { JoinCommands } from './join-commands.js';
@@ -47,6 +50,12 @@ function reportToPerson(dataDirectory: string, options: InitOptions, commands: J
     print(`On each other host, run this${name}, and paste the password:`);
   }
   print(`\n${commands.short.map((line) => `  ${line}\n`).join('')}`);
+  const token =
+    options.pooler === true ? parseToken(readFileOrEmpty(join(dataDirectory, tokenFileName))) : null;
+  if (token !== null)
+    print(
+      `The read-only token for pgkeeper connect, which pgkeeper uri --dashboard prints again:\n\n  ${token}\n`,
+    );
 }
 
 function reportToScript(options: InitOptions, commands: JoinCommands): void {

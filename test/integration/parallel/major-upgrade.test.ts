@@ -219,6 +219,7 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
           await restartWorker(host);
         }
       };
+      const identifiers = await master.query('select system_identifier::text as id from pg_control_system()');
       const command = scene.startUpgrade(first, ...newArchive);
       await scene.untilPhase(master, 'upgrading');
       command.child.kill('SIGKILL');
@@ -253,6 +254,9 @@ describe('a major upgrade by links', { concurrency: false, skip: whyNoUpgrade },
         'current',
       );
       assert.match((await scene.upgrade(first, '--abort')).err, /too late to abort/);
+      // By this, `pgkeeper connect` knows its cluster again.
+      const former = `select details ->> 'formerIdentifier' as id from pgkeeper.events where code = 'upgraded'`;
+      assert.deepEqual(await master.query(former), identifiers);
     },
   );
 

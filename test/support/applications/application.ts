@@ -6,13 +6,12 @@
  * the time in ms since 1970, and the error if there was one. The process ends when its stdin does.
  *
  * These variables change that:
- * - APP_SETUP is code from the manual, which makes the pool.
  * - APP_WAIT_AFTER is 0 or 1. Each writer waits for a line on stdin after that many commits. With 0, the process
  *   prints "waiting", and makes its pool only after that line.
  * - APP_BULK is `copy` or `statement`. Each transaction after the first commit sends 8 MB in that way to the column `data`. No
  *   BEGIN comes before it, so that the data is what meets a paused pool.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { writesTable } from '../../../src/testbed/writer.js';
@@ -51,8 +50,6 @@ export interface Workload {
   /** Default: 3. */
   readonly writers?: number;
   readonly table?: string;
-  /** A command that takes the program as its arguments, and replaces itself with that program. */
-  readonly launcher?: readonly string[];
 }
 
 export class Application {
@@ -69,7 +66,7 @@ export class Application {
     driver: Driver,
     uri: string,
     variables: Readonly<Record<string, string>>,
-    { writers = 3, table = writesTable, launcher = [] }: Workload = {},
+    { writers = 3, table = writesTable }: Workload = {},
   ) {
     this.driver = driver;
     this.#byWriter = Array.from({ length: writers }, () => []);
@@ -77,7 +74,7 @@ export class Application {
     nextId += writers * idsPerWriter;
     const firstIds = this.#byWriter.map((_, writer) => String(base + writer * idsPerWriter));
     const command = [...commands[driver], driver, uri, table, String(pauseMs), ...firstIds];
-    const [program = '', ...args] = [...launcher, ...command];
+    const [program = '', ...args] = command;
     const child = spawn(program, args, { env: environment(variables) });
     this.#child = child;
     createInterface(child.stdout).on('line', (line) => {
@@ -97,19 +94,6 @@ export class Application {
   /** Ends the wait of APP_WAIT_AFTER. */
   goOn(): void {
     this.#child.stdin?.write('\n');
-  }
-
-  /** The peer's IPv4 address, for each open TCP connection of the process. */
-  peers(): readonly string[] {
-    return execFileSync('ss', ['-Htnp', 'state', 'established'], { encoding: 'utf8' })
-      .split('\n')
-      .filter((line) => line.includes(`pid=${this.#child.pid},`))
-      .flatMap((line) => line.match(/(\d+\.){3}\d+/g)?.[1] ?? []);
-  }
-
-  /** The first transaction of the first writer, once it has ended. */
-  get firstTransaction(): Transaction | undefined {
-    return this.#byWriter[0]?.[0];
   }
 
   get acknowledged(): readonly Transaction[] {

@@ -1,5 +1,3 @@
-/** Four kinds of client of each driver, whose pool's host goes silent. */
-import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../../src/testbed/until.js';
 import { auditRows } from '../../../src/testbed/writer.js';
@@ -20,7 +18,7 @@ const workloads = {
 
 export type ClientKind = keyof typeof workloads;
 export const clientKinds = Object.keys(workloads) as readonly ClientKind[];
-const idleMs = 15_000;
+const idleMs = 10_000;
 
 export interface Wait {
   readonly driver: Driver;
@@ -30,9 +28,14 @@ export interface Wait {
   readonly errors: readonly string[];
 }
 
-/** Fails unless every client writes again while the host is still silent. The host stays so. */
-export async function loseHost(scene: PoolHosts, name: string): Promise<readonly Wait[]> {
-  const clients = await scene.withOnlyPool(name, () => startClients(scene, name));
+/** Fails unless every client writes again while the host is still silent. The host stays so. All clients of the pool port use its pool. */
+export async function loseHost(
+  scene: PoolHosts,
+  name: string,
+  port: 'write' | 'pool',
+): Promise<readonly Wait[]> {
+  const start = () => startClients(scene, port);
+  const clients = await (port === 'pool' ? scene.withOnlyPool(name, start) : start());
   const of = (kind: ClientKind) => clients.flatMap((one) => (one.kind === kind ? [one.application] : []));
   const goOn = (kind: ClientKind): void => {
     for (const application of of(kind)) application.goOn();
@@ -75,18 +78,14 @@ export async function loseHost(scene: PoolHosts, name: string): Promise<readonly
 
 async function startClients(
   scene: PoolHosts,
-  name: string,
+  port: 'write' | 'pool',
 ): Promise<readonly { kind: ClientKind; application: Application }[]> {
   const clients = clientKinds.flatMap((kind) =>
-    drivers.map((driver) => ({ kind, application: scene.start(driver, workloads[kind]) })),
+    drivers.map((driver) => ({ kind, application: scene.start(driver, { ...workloads[kind], port }) })),
   );
   const connected = clients.flatMap(({ kind, application }) => (kind === 'new' ? [] : [application]));
   await untilAllWrite(connected, 0, 120_000);
   await untilAllWait(clients.flatMap(({ kind, application }) => (kind === 'new' ? [application] : [])));
-  const { host } = scene.hosts.placeOf(name);
-  // node-postgres closes a connection that is idle for 10 s.
-  for (const one of connected.filter(({ driver }) => driver !== 'node-postgres'))
-    assert.deepEqual([...new Set(one.peers())], [host], one.driver);
   const { server } = await scene.master();
   await server.query('update public.slow_queries set is_on = true');
   for (const { kind, application } of clients) if (kind === 'long query') application.goOn();

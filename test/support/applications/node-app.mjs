@@ -6,13 +6,8 @@ import pg from 'pg';
 import postgres from 'postgres';
 
 const [driver, uri, table, pauseMs, ...firstIds] = process.argv.slice(2);
-const { APP_SETUP: setup, APP_WAIT_AFTER: waitAfter, APP_BULK: bulk } = process.env;
+const { APP_WAIT_AFTER: waitAfter, APP_BULK: bulk } = process.env;
 const data = bulk === undefined ? '' : 'x'.repeat(8_000_000);
-
-/** Runs the manual's code, and returns its variable `name`. */
-function runSetup(name) {
-  return new Function('pg', 'postgres', 'uri', `${setup}\nreturn ${name};`)(pg, postgres, uri);
-}
 
 function plainNodePostgres() {
   const pool = new pg.Pool({ connectionString: uri, max: firstIds.length });
@@ -23,7 +18,7 @@ function plainNodePostgres() {
 }
 
 function withNodePostgres() {
-  const connect = setup === undefined ? plainNodePostgres() : runSetup('connect');
+  const connect = plainNodePostgres();
   return async (row, isBulk) => {
     const client = await connect();
     try {
@@ -43,7 +38,7 @@ function withNodePostgres() {
 }
 
 function withPostgresJs() {
-  const sql = setup === undefined ? postgres(uri, { max: firstIds.length }) : runSetup('sql');
+  const sql = postgres(uri, { max: firstIds.length });
   return async (row, isBulk) => {
     if (!isBulk) await sql.begin((transaction) => transaction`insert into ${sql(table)} (id) values (${row})`);
     else if (bulk === 'statement') await sql`insert into ${sql(table)} (id, data) values (${row}, ${data})`;
@@ -72,6 +67,5 @@ if (waitAfter === '0') {
   await goOn;
 }
 const makePool = driver === 'postgres.js' ? withPostgresJs : withNodePostgres;
-// The manual's code picks an address for the whole process, so each writer runs it and stands for one process.
-const shared = setup === undefined ? makePool() : null;
-await Promise.all(firstIds.map((first) => write(shared ?? makePool(), Number(first))));
+const insert = makePool();
+await Promise.all(firstIds.map((first) => write(insert, Number(first))));

@@ -1,11 +1,13 @@
 /**
  * The guide's cluster in network namespaces: each host has a node, HAProxy and PgBouncer, with TLS and T = 5 s. The
- * applications run outside, with the URI of `pgkeeper uri --pools` and the code of docs/drivers.md.
+ * applications run outside, behind `pgkeeper connect`, with their drivers' default options.
  */
+
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import pg from 'pg';
+import { requiringToken } from '../../../src/http/token.js';
 import { areLookupsPaused } from '../../../src/postgres/upkeep/pool-closure.js';
 import { poolRole } from '../../../src/postgres/upkeep/pool-login.js';
 import { passwordInUserlist } from '../../../src/proxy/files/pgbouncer-ini.js';
@@ -19,8 +21,9 @@ import { makeCertificates } from '../certificates.js';
 import { pgkeeper } from '../command-line.js';
 import { ConfiguredProxy } from '../configured-proxy.js';
 import { Hosts } from '../hosts.js';
-import { manualBlock } from '../manual.js';
-import { Application, type Driver, drivers, type Workload } from './application.js';
+import { tokenIn } from '../http-token.js';
+import { LocalAddress } from '../local-address.js';
+import { Application, type Driver, type Workload } from './application.js';
 import { role } from './scene.js';
 
 /** An insert there waits while `slow_queries.is_on`, like a long query. */
@@ -36,17 +39,11 @@ const schema = `create role ${role} login password '${role}';
   create trigger be_slow before insert on ${slowTable} for each row execute function be_slow();
   grant all on ${writesTable}, ${bulkTable}, ${slowTable}, slow_queries to ${role}`;
 
-/** Words by which to find the driver's code in the manual. */
-const setups: Partial<Record<Driver, string>> = {
-  asyncpg: 'async def connect_to_pool',
-  'node-postgres': 'new pg.Pool',
-  'postgres.js': 'const sql = postgres',
-};
-
 export interface PoolWorkload extends Workload {
   /** The variables of application.ts. */
   readonly variables?: Readonly<Record<string, string>>;
-  /** Default: the driver's form. */
+  /** Of `connect`. Default: pool. */
+  readonly port?: 'write' | 'pool';
   readonly uri?: string;
 }
 
@@ -54,7 +51,7 @@ export class PoolHosts {
   readonly hosts: Hosts;
   readonly #folder = makeTestFolder();
   readonly #proxies: ReadonlyMap<string, ConfiguredProxy>;
-  readonly #uris = new Map<Driver, string>();
+  #local: LocalAddress | null = null;
   readonly #applications: Application[] = [];
   #cluster: TestCluster | null = null;
 
@@ -75,6 +72,7 @@ export class PoolHosts {
       ssl_key_file: join(tls, 'server.key'),
       max_connections: '200',
       'pg_keeper.http_listen': '*:8008',
+      ...requiringToken,
     };
     this.#cluster = await site.managed({
       ...initTimes,
@@ -92,7 +90,27 @@ export class PoolHosts {
       const { pool_registered, needs } = await proxy.configure(server.conninfo(), '--apply');
       assert.ok(pool_registered, needs.join('\n'));
     }
-    for (const driver of drivers) this.#uris.set(driver, await this.printUri('--driver', driver));
+    this.#local = await LocalAddress.create(await tokenIn(server.dataDirectory));
+    await this.#local.start(this.hosts.placeOf('n1').host);
+  }
+
+  get local(): LocalAddress {
+    return this.#local ?? assert.fail('the cluster was not created');
+  }
+
+  /** The address of the pool that new clients of `connect` get. */
+  async preferredPool(): Promise<string> {
+    const client = await this.connect('pool');
+    const { rows } = await client.query('select host(inet_client_addr())').finally(() => client.end());
+    return rows[0].host;
+  }
+
+  /** A session through `connect`, with TLS. */
+  async connect(port: 'write' | 'read' | 'pool'): Promise<pg.Client> {
+    const login = { user: role, password: role, database: 'postgres', ssl: { rejectUnauthorized: false } };
+    const client = new pg.Client({ host: '127.0.0.1', port: this.local.ports[port], ...login });
+    await client.on('error', () => undefined).connect();
+    return client;
   }
 
   get cluster(): TestCluster {
@@ -130,11 +148,13 @@ export class PoolHosts {
     return (await client.query(command).finally(() => client.end())).rows;
   }
 
-  start(driver: Driver, { variables, uri, ...workload }: PoolWorkload = {}): Application {
-    const words = setups[driver];
-    const setup = words === undefined ? {} : { APP_SETUP: manualBlock('drivers.md', words) };
-    const all = { PGPASSWORD: role, ...setup, ...variables };
-    const application = new Application(driver, uri ?? this.#uris.get(driver) ?? '', all, workload);
+  start(driver: Driver, { variables, uri, port = 'pool', ...workload }: PoolWorkload = {}): Application {
+    const place = `127.0.0.1:${this.local.ports[port]}/postgres`;
+    const tls =
+      { 'node-postgres': '?sslmode=no-verify', 'postgres.js': '?sslmode=require' }[driver as string] ?? '';
+    const usual =
+      driver === 'jdbc' ? `jdbc:postgresql://${place}?user=${role}` : `postgresql://${role}@${place}${tls}`;
+    const application = new Application(driver, uri ?? usual, { PGPASSWORD: role, ...variables }, workload);
     this.#applications.push(application);
     return application;
   }
@@ -143,6 +163,8 @@ export class PoolHosts {
   async withOnlyPool<T>(name: string, work: () => Promise<T>): Promise<T> {
     const others = [...this.#proxies].flatMap(([other, proxy]) => (other === name ? [] : [proxy]));
     for (const proxy of others) await proxy.stop('pgbouncer-13');
+    const { host } = this.hosts.placeOf(name);
+    await until('connect leads to that pool', async () => (await this.preferredPool()) === host);
     return work().finally(() => Promise.all(others.map((proxy) => proxy.startPool())));
   }
 
@@ -156,24 +178,6 @@ export class PoolHosts {
     } finally {
       await this.proxy(name).startHaproxy('haproxy-13');
       await until('the pool is open', async () => !(await isClosed()), 60_000, 250);
-    }
-  }
-
-  /**
-   * Runs `work` while that host is lost, and nothing tells the applications so, as behind a router. Without the fixed
-   * ARP entry, the kernel would soon answer them with EHOSTUNREACH.
-   */
-  async withSilentHost<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const ip = (...args: readonly string[]) => execFileSync('ip', args, { encoding: 'utf8' });
-    const { host } = this.hosts.placeOf(name);
-    const [{ dev: bridge }] = JSON.parse(ip('-json', 'route', 'get', host));
-    ip('neigh', 'replace', host, 'dev', bridge, 'lladdr', '02:00:00:00:00:fe', 'nud', 'permanent');
-    this.lose(name);
-    try {
-      return await work();
-    } finally {
-      ip('neigh', 'del', host, 'dev', bridge);
-      await this.bringBack(name);
     }
   }
 
@@ -193,7 +197,7 @@ export class PoolHosts {
   }
 
   get proxyLog(): string {
-    return [...this.#proxies]
+    return [...this.#proxies, ['connect', { log: this.#local?.log ?? '' }] as const]
       .map(([name, { log }]) => `${name}:\n${log.split('\n').slice(-20).join('\n')}`)
       .join('\n');
   }
@@ -201,6 +205,7 @@ export class PoolHosts {
   remove(): void {
     this.stopApplications();
     for (const proxy of this.#proxies.values()) proxy.remove();
+    this.#local?.remove();
     this.hosts.remove();
     rmSync(this.#folder, { recursive: true, force: true });
   }

@@ -8,7 +8,7 @@ import time
 
 driver, uri, table, pause_ms, *first_ids = sys.argv[1:]
 pause = int(pause_ms) / 1000
-setup, wait_after, bulk = (os.environ.get(f"APP_{name}") for name in ("SETUP", "WAIT_AFTER", "BULK"))
+wait_after, bulk = (os.environ.get(f"APP_{name}") for name in ("WAIT_AFTER", "BULK"))
 data = "x" * 8_000_000 if bulk else ""
 go_on = threading.Event()
 
@@ -64,10 +64,6 @@ async def run_asyncpg():
     import asyncpg
 
     options = {"timeout": int(os.environ["ASYNCPG_TIMEOUT"])} if "ASYNCPG_TIMEOUT" in os.environ else {}
-    if setup:
-        names = {}
-        exec(setup, names)
-        options = {"connect": names["connect_to_pool"]}
     wait_for_start()
     # The pool connects on demand, so that a failed first connection is reported like any other error.
     pool = await asyncpg.create_pool(uri, min_size=0, max_size=len(first_ids), **options)

@@ -7,8 +7,8 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 
-/** `alone` uses no transaction of its own. The others use one, and say how it ends. */
-export type Mode = 'alone' | 'commit' | 'rollback';
+/** `alone` uses no transaction of its own, and `request` is that within a web request. The others use one, and say how it ends. */
+export type Mode = 'alone' | 'request' | 'commit' | 'rollback';
 
 /** The result of each action. The table `posts` has an id and a title. */
 interface Results {

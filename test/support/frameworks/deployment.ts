@@ -10,7 +10,7 @@ import { environment } from '../command-line.js';
 import { Client, type Command, type Mode } from './client.js';
 import type { Framework } from './frameworks.js';
 
-const sources = fileURLToPath(new URL('../../../../test/support/frameworks', import.meta.url));
+export const sources = fileURLToPath(new URL('../../../../test/support/frameworks', import.meta.url));
 
 /** Returns what the command prints. An error has all of its output. */
 export async function run([program, ...args]: Command, cwd: string, env = environment()): Promise<string> {

@@ -248,7 +248,7 @@ test('pages name only files that are shipped', () => {
   assert.match(text('docs/manual-install.md'), /pgkeeper\/pgkeeper\.service/);
 });
 
-test('the guide needs at most 10 commands before its first failover', () => {
+test('the guide needs at most 11 commands before its first failover', () => {
   const blocks = manualBlocks('guide.md');
   const setUp = blocks.slice(
     0,
@@ -262,5 +262,5 @@ test('the guide needs at most 10 commands before its first failover', () => {
       .split(/\n|;|&&/);
     return commands.length * (place === '# on each host' ? 3 : 1);
   });
-  assert.ok(setUp.length > 5 && counts.reduce((a, b) => a + b) <= 10, String(counts));
+  assert.ok(setUp.length > 5 && counts.reduce((a, b) => a + b) <= 11, String(counts));
 });

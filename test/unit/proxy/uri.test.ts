@@ -79,7 +79,7 @@ test('node-postgres gets advice instead of a list of hosts', async () => {
   const { code, out } = await pgkeeper(['uri', '--driver', 'node-postgres', '--json', '-p', 'none']);
   assert.equal(code, 0);
   assert.equal(JSON.parse(out).uri, null);
-  assert.match(out, /pgkeeper proxy-config/);
+  assert.match(out, /pgkeeper connect/);
 });
 
 const pools = {
@@ -89,20 +89,12 @@ const pools = {
   database: 'shop',
   timeoutSeconds: 3,
   silenceSeconds: 10,
-  hasTls: true,
 };
 
-test("the guide and the manual have the command's forms for the pools", () => {
+test("the manual has the command's forms for the pools", () => {
   const { uri } = poolFormFor('libpq', pools);
-  assert.ok(manualBlock('guide.md', 'PGPASSWORD').includes(`'${uri}'`));
-  assert.equal(manualBlock('drivers.md', 'load_balance_hosts'), uri);
-  assert.equal(manualBlock('drivers.md', 'jdbc:'), poolFormFor('jdbc', pools).uri);
+  assert.equal(manualBlock('clients.md', 'load_balance_hosts'), uri);
   assert.equal(poolFormFor(undefined, pools).uri, uri.replace('load_balance_hosts=random&', ''));
-});
-
-test('no form insists on TLS if the pools have none', () => {
-  for (const driver of ['jdbc', 'node-postgres'] as const)
-    assert.doesNotMatch(poolFormFor(driver, { ...pools, hasTls: false }).uri, /sslmode/);
 });
 
 test("the pools' timeout outlasts a failover and a pause", () => {
@@ -117,6 +109,8 @@ test('invalid options are usage errors', async () => {
     [['--driver', 'odbc'], /Allowed choices are libpq, /],
     [['--driver', 'libpq', '--jdbc'], /cannot be used with/],
     [['--pools'], /needs --client-user/],
+    [['--pools', '--client-user', 'app', '--driver', 'asyncpg'], /pgkeeper connect --install/],
+    [['--pools', '--client-user', 'app', '--jdbc'], /pgkeeper connect --install/],
     [['--pools', '--reads'], /cannot be used with/],
     [['--haproxy', '--pools'], /cannot be used with/],
     [['--haproxy', '70000'], /"70000" is no port/],

@@ -18,10 +18,10 @@ import { installPoolLogin, poolRole } from '../../../../src/postgres/upkeep/pool
 import { PgBouncerPools } from '../../../../src/postgres/upkeep/pools.js';
 import { verifyPool } from '../../../../src/proxy/config/install/verify.js';
 import { formatUserlist, pgbouncerIni } from '../../../../src/proxy/files/pgbouncer-ini.js';
+import { poolsOfferTls } from '../../../../src/proxy/files/pool-greeting.js';
 import { trackedParameters } from '../../../../src/proxy/files/pool-session.js';
 import { poolAdvice } from '../../../../src/proxy/findings/pools.js';
 import { PoolClosing } from '../../../../src/proxy/jobs/pool-closing.js';
-import { poolsOfferTls } from '../../../../src/proxy/uri/pool-tls.js';
 import { until } from '../../../../src/testbed/until.js';
 import { environment, program } from '../../../support/command-line.js';
 import { ConfiguredProxy } from '../../../support/configured-proxy.js';

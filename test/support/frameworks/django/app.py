@@ -10,6 +10,7 @@ os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
 django.setup()
 
 from blog.models import Post
+from django.core.signals import request_finished, request_started
 from django.db import Error, connection, transaction
 
 
@@ -31,6 +32,12 @@ actions = {
 def answer(mode, action, argument):
     if mode == "alone":
         return actions[action](argument)
+    if mode == "request":
+        request_started.send(None)
+        try:
+            return actions[action](argument)
+        finally:
+            request_finished.send(None)
     with transaction.atomic():
         result = actions[action](argument)
         transaction.set_rollback(mode == "rollback")

@@ -1,17 +1,8 @@
 import os
-from urllib.parse import urlsplit
 
-url = urlsplit(os.environ["DATABASE_URL"])
-DATABASES = {
-    "default": {
-        "ENGINE": "django.db.backends.postgresql",
-        "HOST": url.hostname,
-        "PORT": url.port,
-        "USER": url.username,
-        "PASSWORD": url.password,
-        "NAME": url.path[1:],
-    }
-}
+import dj_database_url
+
+DATABASES = {"default": dj_database_url.config()}
 if "APP_REMEDY" in os.environ:
     DATABASES["default"]["DISABLE_SERVER_SIDE_CURSORS"] = True
 INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "blog"]

@@ -16,6 +16,7 @@ end
 
 def answer(mode, action, argument)
   return act(action, argument) if mode == "alone"
+  return Rails.application.executor.wrap { act(action, argument) } if mode == "request"
 
   result = nil
   Post.transaction do
