@@ -1,3 +1,4 @@
+/** Four kinds of client of each driver, behind `connect`, while a host goes silent. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../../src/testbed/until.js';
 import { auditRows } from '../../../src/testbed/writer.js';

@@ -98,6 +98,8 @@ const otherNames: readonly string[] = [
   'pgkeeper-restore-test-lock pgkeeper-lock',
   // Under /tmp.
   'pgkeeper-wal.XXXXXX',
+  // HTTP headers, and the unit of connect.
+  'pgkeeper-cluster pgkeeper-signature pgkeeper-connect',
   // Under /etc and /run.
   'pgkeeper.conf pgkeeper.env pgkeeper.service pgkeeper.moving pgkeeper-proxy',
   'pgkeeper-fence.conf pgkeeper-host.conf pgkeeper-untracked.conf pgkeeper-upgrade.conf',

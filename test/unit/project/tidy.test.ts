@@ -73,7 +73,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   cluster: 'connection polls diagnosis requests .'.split(' '),
   upgrade: 'host worker command'.split(' '),
   host: 'standby machine units node'.split(' '),
-  proxy: 'files config uri findings checks jobs .'.split(' '),
+  proxy: 'files config uri findings checks jobs connect .'.split(' '),
   backup: 'sql setup commands findings checks jobs .'.split(' '),
   setup: 'host-setup init join patroni set-address install-units uninstall'.split(' '),
   restore: 'recovery copy checks jobs .'.split(' '),
