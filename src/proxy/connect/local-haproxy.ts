@@ -9,7 +9,7 @@ import { replaceFile } from '../../process/files/durable.js';
 import { resolveAddresses } from '../../settings/hba/known-logins.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { type HostNames, resolveHostNames } from '../config/host-names.js';
-import { endpointText, haproxyCfg, type ProxyPool } from '../files/haproxy-cfg.js';
+import { type Endpoint, endpointText, haproxyCfg, type ProxyPool } from '../files/haproxy-cfg.js';
 import { loadedDescription } from '../files/haproxy-control.js';
 import type { NodeList } from './node-list.js';
 import type { ConnectRequest } from './options.js';
@@ -24,14 +24,17 @@ export const haproxyPath = (): string => `${process.env['PATH']}:/usr/sbin:/usr/
 
 const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
-/**
- * Each application host prefers another pool, and keeps its choice when pools come and go. A pool without a node comes
- * last, because no worker says when it is broken.
- */
-function inOwnOrder(pools: readonly ProxyPool[]): readonly ProxyPool[] {
-  const rankOf = (pool: ProxyPool): string =>
-    `${Number(pool.node === null)} ${hashOf(`${hostname()} ${endpointText(pool)}`)}`;
-  return [...pools].sort((a, b) => rankOf(a).localeCompare(rankOf(b)));
+/** Each application host prefers another pool and another standby. */
+function inOwnOrder<T>(all: readonly T[], addressOf: (one: T) => Endpoint): readonly T[] {
+  const rankOf = (one: T): string => hashOf(`${hostname()} ${endpointText(addressOf(one))}`);
+  return [...all].sort((a, b) => rankOf(a).localeCompare(rankOf(b)));
+}
+
+/** A pool without a node comes last, because no worker says when it is broken. */
+function poolsInOrder(pools: readonly ProxyPool[]): readonly ProxyPool[] {
+  return [...inOwnOrder(pools, (pool) => pool)].sort(
+    (a, b) => Number(a.node === null) - Number(b.node === null),
+  );
 }
 
 export class LocalHaproxy {
@@ -73,9 +76,11 @@ export class LocalHaproxy {
       bind: bind ?? '',
       writePort,
       readPort,
-      toPools: pools.length === 0 ? undefined : { port: poolPort, pools: inOwnOrder(pools) },
+      toPools: pools.length === 0 ? undefined : { port: poolPort, pools: poolsInOrder(pools) },
       systemIdentifier,
-      nodes,
+      nodes: inOwnOrder(nodes, ({ server }) => server),
+      // A request to cancel a query is a connection of its own, and must reach the same standby.
+      balance: 'source',
       failoverMs,
       checkMs,
       dnsNames,

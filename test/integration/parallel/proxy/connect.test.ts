@@ -83,24 +83,23 @@ describe('pgkeeper connect', {
     assert.ok(!readFileSync(scene.local.savedList, 'utf8').includes(token()));
   });
 
-  step('a query through the pool port can be cancelled', async () => {
-    const client = await scene.connect('pool');
-    const cancelled = assert.rejects(client.query('select pg_sleep(30)'), /canceling statement/);
-    const { server } = await scene.master();
-    await until(
-      'the query runs',
-      async () => (await server.poll(`select from pg_stat_activity where wait_event = 'PgSleep'`)).length > 0,
-    );
-    const { processID, secretKey } = client as unknown as { processID: number; secretKey: number };
-    const request = Buffer.alloc(16);
-    for (const [place, word] of [16, 80877102, processID, secretKey].entries())
-      request.writeInt32BE(word, 4 * place);
-    connect(scene.local.ports.pool, '127.0.0.1')
-      .on('error', () => undefined)
-      .write(request);
-    await cancelled;
-    await client.end();
-  });
+  for (const port of ['read', 'pool'] as const)
+    step(`a query on the ${port} port can be cancelled`, async () => {
+      const client = await scene.connect(port);
+      const cancelled = assert.rejects(client.query('select pg_sleep(30)'), /canceling statement/);
+      const sql = `select from pg_stat_activity where wait_event = 'PgSleep'`;
+      const sleepers = () => Promise.all(scene.cluster.nodes.map(({ server }) => server.poll(sql)));
+      await until('the query runs', async () => (await sleepers()).flat().length > 0);
+      const { processID, secretKey } = client as unknown as { processID: number; secretKey: number };
+      const request = Buffer.alloc(16);
+      for (const [place, word] of [16, 80877102, processID, secretKey].entries())
+        request.writeInt32BE(word, 4 * place);
+      connect(scene.local.ports[port], '127.0.0.1')
+        .on('error', () => undefined)
+        .write(request);
+      await cancelled;
+      await client.end();
+    });
 
   step('a wrong token and a used port are refused, and the list needs a signature', async () => {
     const other = await LocalAddress.create('wrong');
