@@ -16,9 +16,11 @@ const skip = gateFolder(installation) === null && whyNoGate;
 const release = skip ? null : ReleasedProgram.build(lastRelease);
 /** T is 5 s. */
 const beyondDeadlineMs = 7000;
+/** Before PostgreSQL 17, ALTER SYSTEM knows the setting only if a file has it. */
+const settings = { 'pg_keeper.worker_grace': '60s' };
 
 describe('a permit that the worker has not seen yet', { skip }, () => {
-  const cluster = new InstalledCluster({ nodes: 3, installation, program, syncNames: 'ANY 1 (*)' });
+  const cluster = new InstalledCluster({ nodes: 3, installation, program, syncNames: 'ANY 1 (*)', settings });
   let n1: TestNode;
   before(async () => {
     await cluster.create();
