@@ -35,6 +35,7 @@ const applications = [
   { name: 'graphile-worker', folder: 'queue', client: ['node-with-queue', 'app.js'] as Command },
 ].map((one) => ({ ...one, titles: [] as string[], times: [] as number[], errors: [] as string[] }));
 const clients: Client[] = [];
+let hasFailed = false;
 let [home, password, isOver] = [null as unknown as SystemdHost, '', false];
 
 after(() => {
@@ -64,6 +65,7 @@ const sqlOn = (host: SystemdHost, sql: string) => host.run(`${asPostgres} psql -
 /** Afterwards every application must write, and every acknowledged row must exist. */
 function step(title: string, work: (context: TestContext) => Promise<void>) {
   test(title, async (context) => {
+    assert.ok(!hasFailed, 'an earlier step has failed');
     const since = performance.now();
     try {
       await work(context);
@@ -83,6 +85,7 @@ function step(title: string, work: (context: TestContext) => Promise<void>) {
         );
       }
     } catch (error) {
+      hasFailed = true;
       throw withLogs(error, (await home?.attempt('journalctl -u pgkeeper-connect -n 40'))?.text ?? '');
     }
   });
@@ -151,6 +154,7 @@ for (const number of [1, 2, 3])
   });
 
 test('the queue still runs its jobs, and the service starts at boot although its first hosts are gone', async () => {
+  assert.ok(!hasFailed, 'an earlier step has failed');
   const { master } = await cluster.untilWhole();
   const last = applications.at(-1)?.titles.at(-1);
   await until(
@@ -167,6 +171,7 @@ test('the queue still runs its jobs, and the service starts at boot although its
 });
 
 test('a second --install, a wrong token and an upgrade of the package end no session', async () => {
+  assert.ok(!hasFailed, 'an earlier step has failed');
   const { master } = await cluster.untilWhole();
   const install = `pgkeeper connect --install ${master.host} --token-file`;
   const pid = () => home.run('systemctl show -P MainPID pgkeeper-connect');

@@ -13,7 +13,10 @@ import { isPlainHost, type ProxyOptions, requestOf } from '../config/options.js'
 import type { Listener } from './find-list.js';
 
 export interface ConnectOptions
-  extends Pick<ProxyOptions, 'bind' | 'writePort' | 'readPort' | 'poolPort' | 'checkInterval' | 'install' | 'json'> {
+  extends Pick<
+    ProxyOptions,
+    'bind' | 'writePort' | 'readPort' | 'poolPort' | 'checkInterval' | 'install' | 'json'
+  > {
   readonly tokenFile?: string;
   readonly stateDirectory?: string;
 }
@@ -37,9 +40,15 @@ const tokenAdvice = 'On a node, pgkeeper uri --dashboard prints the token.';
 
 export function connectRequestOf(hosts: string, options: ConnectOptions): ConnectRequest {
   const { stateDirectory, tokenFile } = options;
-  const stateHome = process.env['XDG_STATE_HOME'] || join(homedir(), '.local/state');
-  const out = stateDirectory ?? join(stateHome, 'pgkeeper');
-  const { bind, writePort, readPort, poolPort, checkMs, folder } = requestOf({ ...options, out, pooler: true, timeout: '' });
+  // The user of the service has no home.
+  const out =
+    stateDirectory ?? join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local/state'), 'pgkeeper');
+  const { bind, writePort, readPort, poolPort, checkMs, folder } = requestOf({
+    ...options,
+    out,
+    pooler: true,
+    timeout: '',
+  });
   return {
     hosts: hosts.split(',').map(listenerOf),
     bind,
@@ -55,7 +64,8 @@ export function connectRequestOf(hosts: string, options: ConnectOptions): Connec
 
 function listenerOf(text: string): Listener {
   const word = text.trim();
-  const address = parseListenAddress(word) ?? parseListenAddress(`${isIP(word) === 6 ? `[${word}]` : word}:${usualPort}`);
+  const address =
+    parseListenAddress(word) ?? parseListenAddress(`${isIP(word) === 6 ? `[${word}]` : word}:${usualPort}`);
   if (address?.host == null || !isPlainHost(address.host))
     throw wrongUsage(`"${word.replace(/:[^/]*@/, ':***@')}" is no host`, [
       `Give the addresses of one or more nodes, such as 10.0.0.1,10.0.0.2. Add a port only if their HTTP port is not ${usualPort}.`,
