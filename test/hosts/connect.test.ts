@@ -100,7 +100,7 @@ step("the guide's commands connect the application's host, and the applications 
   const shown = await connectByGuide(home, output);
   context.diagnostic(shown.slice(shown.indexOf('Token of')));
   assert.match(shown, /DATABASE_URL=postgresql:\/\/USER:PASSWORD@127\.0\.0\.1:5000\/DATABASE/);
-  assert.equal(await home.run('ps -C haproxy -o uid= | grep -cw 0 || true'), '0');
+  assert.equal(await home.run('pgrep -c -U root -f "haproxy.sock,mod[e]" || true'), '0');
 
   cpSync(sources, folder, { recursive: true });
   const authority = join(folder, 'pgkeeper-ca.crt');
