@@ -146,10 +146,9 @@ for (const number of [1, 2, 3])
     lost.cutPower();
     await delay(500);
     await untilAllWrite();
+    const removal = manualBlock('replace-node.md', '--remove-pool');
+    await other.run(`set -e\n${removal.replace('n3', lost.name).replace('10.0.0.3', lost.host)}`);
     await typeOn(fresh, `pgkeeper join --from ${other.host} --force`, password);
-    await other.run(
-      `pgkeeper del-node ${lost.name} && pgkeeper proxy-config --remove-pool ${lost.host}:6432`,
-    );
     cluster.hosts = cluster.hosts.map((one) => (one === lost ? fresh : one));
   });
 
