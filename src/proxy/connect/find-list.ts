@@ -7,7 +7,14 @@ import { isSigned, signatureOf } from '../../http/token.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { messageOf } from '../../text/error-text.js';
 import { endpointText, type ProxyNode } from '../files/haproxy-cfg.js';
-import { answerText, isNodeList, type NodeList, nodeListPath, requestText, signatureHeader } from './node-list.js';
+import {
+  answerText,
+  isNodeList,
+  type NodeList,
+  nodeListPath,
+  requestText,
+  signatureHeader,
+} from './node-list.js';
 
 export type Listener = ProxyNode['listener'];
 
@@ -56,7 +63,7 @@ export async function findList(
 export function noListFailure({ failures }: Search): CommandFailure {
   return new CommandFailure(exitCodes.cannotConnect, 'no host has given the list of nodes', [
     ...failures,
-    "On a node, pgkeeper uri --dashboard prints the token and the port. This host must reach that port, usually 8008.",
+    'On a node, pgkeeper uri --dashboard prints the token and the port. This host must reach that port, usually 8008.',
   ]);
 }
 
@@ -64,13 +71,20 @@ async function fetchList(listener: Listener, tokenDigest: Buffer, signal: AbortS
   const nonce = randomUUID();
   const path = `${nodeListPath}?nonce=${nonce}&signature=${signatureOf(tokenDigest, requestText(nonce))}`;
   // The user gives no scheme, and the cluster may turn TLS on at any time. The signatures protect both kinds.
-  const { status, signature, body } = await get(listener, path, signal).catch((error: NodeJS.ErrnoException) =>
-    /^(ECONNRESET|EPROTO)$/.test(error.code ?? '')
-      ? get({ ...listener, hasTls: !listener.hasTls }, path, signal)
-      : Promise.reject(error),
+  const { status, signature, body } = await get(listener, path, signal).catch(
+    (error: NodeJS.ErrnoException) =>
+      /^(ECONNRESET|EPROTO)$/.test(error.code ?? '')
+        ? get({ ...listener, hasTls: !listener.hasTls }, path, signal)
+        : Promise.reject(error),
   );
   if (status === 404) throw new Error('it is no pgkeeper worker of release 0.10.0 or newer');
-  if (status !== 200) throw new Error(body.trim().replace(/[^ -~]/g, ' ').slice(0, 300) || `status ${status}`);
+  if (status !== 200)
+    throw new Error(
+      body
+        .trim()
+        .replace(/[^ -~]/g, ' ')
+        .slice(0, 300) || `status ${status}`,
+    );
   if (!isSigned(tokenDigest, answerText(nonce, body), signature))
     throw new Error('its answer is not signed with the token');
   const list: unknown = JSON.parse(body);

@@ -65,7 +65,8 @@ export class Follower {
       const why = saved?.tokenMark === this.#tokenMark ? whyNotSuccessor(saved.list, next) : null;
       return why && `${why}; to follow it all the same, delete ${this.#file}, and restart`;
     };
-    const find = (listeners: readonly Listener[]): Promise<Search> => findList(listeners, this.#tokenDigest, whyNot);
+    const find = (listeners: readonly Listener[]): Promise<Search> =>
+      findList(listeners, this.#tokenDigest, whyNot);
     const nodes = saved?.list.nodes ?? [];
     const groups = [nodes.filter(({ name }) => name === saved?.list.node), nodes]
       .map((group) => group.map(({ listener }) => listener))

@@ -19,15 +19,24 @@ export function refuseMissingHaproxy(): void {
 }
 
 /** A second HAProxy would start without an error, and share the connections with the first. */
-export async function refuseUsedPorts({ bind, writePort, readPort, poolPort }: ConnectRequest): Promise<void> {
+export async function refuseUsedPorts({
+  bind,
+  writePort,
+  readPort,
+  poolPort,
+}: ConnectRequest): Promise<void> {
   const ports = { '--write-port': writePort, '--read-port': readPort, '--pool-port': poolPort };
   for (const [flag, port] of Object.entries(ports)) {
     const address = { host: bind ?? '0.0.0.0', port };
     const server = createServer().listen(address);
     await once(server, 'listening').catch((error: NodeJS.ErrnoException) => {
       throw error.code === 'EADDRINUSE'
-        ? refused(`${endpointText(address)} is in use`, [`Stop the program that uses it, or give another port with ${flag}.`])
-        : refused(`cannot listen on ${endpointText(address)}: ${messageOf(error)}`, [`Correct --bind or ${flag}.`]);
+        ? refused(`${endpointText(address)} is in use`, [
+            `Stop the program that uses it, or give another port with ${flag}.`,
+          ])
+        : refused(`cannot listen on ${endpointText(address)}: ${messageOf(error)}`, [
+            `Correct --bind or ${flag}.`,
+          ]);
     });
     await once(server.close(), 'close');
   }
@@ -46,7 +55,10 @@ export async function reachWarnings({ nodes, pools }: NodeList): Promise<readonl
   const found = await Promise.all(places.map(([, address]) => answers(address)));
   return places
     .filter((_, place) => !found[place])
-    .map(([what, address]) => `${what} does not answer at ${endpointText(address)}; if it runs, open that port to this host`);
+    .map(
+      ([what, address]) =>
+        `${what} does not answer at ${endpointText(address)}; if it runs, open that port to this host`,
+    );
 }
 
 /** Where the applications find each port. */

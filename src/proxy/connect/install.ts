@@ -15,7 +15,14 @@ import { runtimePath } from '../../terminal/runtime-path.js';
 import { defaultProxyOptions } from '../config/options.js';
 import { endpointText } from '../files/haproxy-cfg.js';
 import { findList, noListFailure } from './find-list.js';
-import { addressesOf, addressesText, answers, reachWarnings, refuseMissingHaproxy, refuseUsedPorts } from './host-checks.js';
+import {
+  addressesOf,
+  addressesText,
+  answers,
+  reachWarnings,
+  refuseMissingHaproxy,
+  refuseUsedPorts,
+} from './host-checks.js';
 import { type ConnectRequest, tokenOf } from './options.js';
 
 const tokenFolder = '/etc/pgkeeper-connect';
@@ -107,15 +114,22 @@ async function startWith(unit: string, files: readonly UnitFile[]): Promise<void
   makeFolder(tokenFolder, 0o700);
   await write(files);
   try {
-    await systemctl(files.every(({ text }, place) => text === former[place]?.text) ? 'start' : 'restart', unit);
+    await systemctl(
+      files.every(({ text }, place) => text === former[place]?.text) ? 'start' : 'restart',
+      unit,
+    );
   } catch {
     await systemctl('stop', unit);
     await write(former);
     if (former.every(({ text }) => text !== '')) await systemctl('start', '--no-block', unit);
-    throw new CommandFailure(exitCodes.failed, `${unit} did not start, so its files are as they were before`, [
-      `See why: journalctl -u ${unit} -n 20`,
-      'The service has a user of its own, so pgkeeper and Node.js must be installed where all users can read them.',
-    ]);
+    throw new CommandFailure(
+      exitCodes.failed,
+      `${unit} did not start, so its files are as they were before`,
+      [
+        `See why: journalctl -u ${unit} -n 20`,
+        'The service has a user of its own, so pgkeeper and Node.js must be installed where all users can read them.',
+      ],
+    );
   }
   await systemctl('enable', unit);
   flushUnitLinks();

@@ -9,7 +9,13 @@ import { CommandFailure, type ExitCode, exitCodes, refused } from '../../termina
 import { messageOf } from '../../text/error-text.js';
 import { endFormerSessions } from '../jobs/former-sessions.js';
 import { Follower } from './follower.js';
-import { addressesOf, addressesText, reachWarnings, refuseMissingHaproxy, refuseUsedPorts } from './host-checks.js';
+import {
+  addressesOf,
+  addressesText,
+  reachWarnings,
+  refuseMissingHaproxy,
+  refuseUsedPorts,
+} from './host-checks.js';
 import { LocalHaproxy, localSocket } from './local-haproxy.js';
 import type { NodeList } from './node-list.js';
 import { type ConnectRequest, tokenOf } from './options.js';
@@ -23,7 +29,12 @@ export async function serve(request: ConnectRequest): Promise<ExitCode> {
   const token = await tokenOf(request);
   enterFolder(request.folder);
   const style = lineStyleOf(request.isJson ? 'json' : 'text');
-  const logger = createLogger('info', 'connect', () => style, (text) => process.stdout.write(text));
+  const logger = createLogger(
+    'info',
+    'connect',
+    () => style,
+    (text) => process.stdout.write(text),
+  );
   const service = new ServiceManager(process.env, (message) => logger.warn(message));
   const follower = new Follower(request, token);
   const first = await follower.firstList();
@@ -34,20 +45,26 @@ export async function serve(request: ConnectRequest): Promise<ExitCode> {
   const endSessions = (): void => {
     ending = ending
       .then(() => endFormerSessions(logger, localSocket))
-      .catch((error: unknown) => logger.warn(`cannot end the sessions from before a reload: ${messageOf(error)}`));
+      .catch((error: unknown) =>
+        logger.warn(`cannot end the sessions from before a reload: ${messageOf(error)}`),
+      );
   };
   const haproxy = new LocalHaproxy(request, endSessions, (failure) => end.abort(failure));
   const load = async (list: NodeList): Promise<void> => {
     if (!(await haproxy.load(list))) return;
     const nodes = list.nodes.map(({ name }) => name);
-    logger.info({ ...addressesOf(request, list), nodes }, `${addressesText(request, list)}; the nodes are ${nodes.join(', ')}`);
+    logger.info(
+      { ...addressesOf(request, list), nodes },
+      `${addressesText(request, list)}; the nodes are ${nodes.join(', ')}`,
+    );
     service.ready();
     for (const warning of await reachWarnings(list)) logger.warn(warning);
   };
   try {
     await load(first);
     const ended = new Promise((resolve) => end.signal.addEventListener('abort', resolve));
-    if (!end.signal.aborted) await Promise.race([ended, follow(follower, load, endSessions, logger, end.signal)]);
+    if (!end.signal.aborted)
+      await Promise.race([ended, follow(follower, load, endSessions, logger, end.signal)]);
   } finally {
     await haproxy.stop();
   }
@@ -82,7 +99,10 @@ async function follow(
       })
       .catch((error: unknown) => {
         const why = [messageOf(error), ...(error instanceof CommandFailure ? error.hints : [])].join(' ');
-        return { isWarning: true, text: `keeps routing to the known nodes, but cannot renew their list: ${why}` };
+        return {
+          isWarning: true,
+          text: `keeps routing to the known nodes, but cannot renew their list: ${why}`,
+        };
       });
     if (text !== said) logger[isWarning ? 'warn' : 'info'](text);
     said = text;

@@ -147,7 +147,7 @@ test("CONTRIBUTING.md's table of the four folders names only files that exist", 
   const table = /\| \| `src\/backup`[\s\S]*?\n\n/.exec(text('CONTRIBUTING.md'))?.[0] ?? '';
   const folders = ['backup', 'restore', 'proxy', 'check'];
   assert.ok(rowsOf(table).length > 3);
-  for (const [, ...cells] of rowsOf(table).filter(([title]) => title !== 'the main test'))
+  for (const [, ...cells] of rowsOf(table).filter(([title]) => !title?.endsWith('main test')))
     for (const [column, folder] of folders.entries())
       for (const [, name = ''] of cells[column]?.matchAll(/(?:^|; |\.ts`, )`(.+?)`/g) ?? [])
         assert.ok(existsSync(join(root, 'src', folder, name)), `${folder}/${name}`);
