@@ -52,7 +52,10 @@ export function isNodeList(value: unknown): value is NodeList {
 
 /** Why the list of a master must not replace `present`, although the same token has signed both. Null if it may. */
 export function whyNotSuccessor(present: NodeList, next: NodeList): string | null {
-  if (![next.systemIdentifier, ...next.formerIdentifiers].includes(present.systemIdentifier))
+  // A drill's events name identifiers of production.
+  const mark = /-drill$/.exec(next.systemIdentifier)?.[0] ?? '';
+  const former = next.formerIdentifiers.map((identifier) => identifier + mark);
+  if (![next.systemIdentifier, ...former].includes(present.systemIdentifier))
     return 'it belongs to another cluster';
   // The nodes that a forced failover has left behind can elect a master of their own.
   const masterIn = ({ nodes }: NodeList): Endpoint | undefined =>

@@ -39,6 +39,9 @@ test('a drill is another cluster than production', () => {
   const drill = { ...list, systemIdentifier: idOf('7'), epoch: 9 };
   assert.deepEqual([idOf(), isNodeList(drill)], ['7', true]);
   assert.match(whyNotSuccessor(list, drill) ?? '', /another cluster/);
+  const upgraded = { ...drill, systemIdentifier: '8-drill', formerIdentifiers: ['7'] };
+  assert.match(whyNotSuccessor(list, upgraded) ?? '', /another cluster/);
+  assert.equal(whyNotSuccessor(drill, upgraded), null);
 });
 
 test('a master outside the list needs an epoch that is not older', () => {
