@@ -96,30 +96,27 @@ function debianUnstableGo(place) {
   });
 }
 
+/** Installs the packages from npm, and returns the command of a Node.js whose `require` finds them. */
+function nodeWith(packages, place, work) {
+  mkdirSync(work, { recursive: true });
+  output('npm', ['install', `--prefix=${place}`, '--ignore-scripts', '--no-audit', ...packages]);
+  return ['env', `NODE_PATH=${join(place, 'node_modules')}`, 'node'];
+}
+
 /** Knex's command, and a Node.js whose `require` finds Knex. */
 function npmKnex(place) {
   const packages = ['knex@3.3.0', 'pg@8.23.1', 'pg-query-stream@4'];
   return installLaunchers({ what: 'Knex', from: 'npm', place }, (work) => {
-    mkdirSync(work, { recursive: true });
-    output('npm', ['install', `--prefix=${place}`, '--ignore-scripts', '--no-audit', ...packages]);
-    const node = ['env', `NODE_PATH=${join(place, 'node_modules')}`, 'node'];
+    const node = nodeWith(packages, place, work);
     return { 'node-with-knex': node, knex: [...node, join(place, 'node_modules/knex/bin/cli.js')] };
   });
 }
 
 /** A Node.js whose `require` finds graphile-worker. */
 function npmQueue(place) {
-  return installLaunchers({ what: 'graphile-worker', from: 'npm', place }, (work) => {
-    mkdirSync(work, { recursive: true });
-    output('npm', [
-      'install',
-      `--prefix=${place}`,
-      '--ignore-scripts',
-      '--no-audit',
-      'graphile-worker@0.16.6',
-    ]);
-    return { 'node-with-queue': ['env', `NODE_PATH=${join(place, 'node_modules')}`, 'node'] };
-  });
+  return installLaunchers({ what: 'graphile-worker', from: 'npm', place }, (work) => ({
+    'node-with-queue': nodeWith(['graphile-worker@0.16.6'], place, work),
+  }));
 }
 
 /** Like `installFrameworks`, for test/hosts/connect. */

@@ -1,7 +1,6 @@
 /** The HAProxy of `connect`: a child process, whose files are in the working directory. */
 
 import { type ChildProcess, spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { hostname } from 'node:os';
 import { createInterface } from 'node:readline';
 import { pollUntil } from '../../poll-until.js';
@@ -10,7 +9,7 @@ import { resolveAddresses } from '../../settings/hba/known-logins.js';
 import { CommandFailure, exitCodes } from '../../terminal/exit-codes.js';
 import { type HostNames, resolveHostNames } from '../config/host-names.js';
 import { type Endpoint, endpointText, haproxyCfg, type ProxyPool } from '../files/haproxy-cfg.js';
-import { loadedDescription } from '../files/haproxy-control.js';
+import { checksumOf, loadedDescription } from '../files/haproxy-control.js';
 import type { NodeList } from './node-list.js';
 import type { ConnectRequest } from './options.js';
 
@@ -22,11 +21,9 @@ const loadTimeoutMs = 15_000;
 /** An ordinary user's PATH lacks the folder in which packages put HAProxy. */
 export const haproxyPath = (): string => `${process.env['PATH']}:/usr/sbin:/usr/local/sbin`;
 
-const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
-
 /** Each application host prefers another pool and another standby. */
 function inOwnOrder<T>(all: readonly T[], addressOf: (one: T) => Endpoint): readonly T[] {
-  const rankOf = (one: T): string => hashOf(`${hostname()} ${endpointText(addressOf(one))}`);
+  const rankOf = (one: T): string => checksumOf(`${hostname()} ${endpointText(addressOf(one))}`);
   return [...all].sort((a, b) => rankOf(a).localeCompare(rankOf(b)));
 }
 
@@ -68,7 +65,7 @@ export class LocalHaproxy {
         )),
       };
     const { dnsNames, fixedNames } = this.#names;
-    const description = `pgkeeper ${hashOf(members + (await this.#addressesOf(fixedNames)))}`;
+    const description = `pgkeeper ${checksumOf(members + (await this.#addressesOf(fixedNames)))}`;
     if (description === this.#loaded) return false;
     const { bind, writePort, readPort, poolPort, checkMs } = this.#request;
     const text = haproxyCfg({

@@ -1,5 +1,6 @@
 /** Talks to the master process of an HAProxy, by default the managed one, over the socket of its command line. */
 
+import { createHash } from 'node:crypto';
 import { connect } from 'node:net';
 import { controlSocket } from './managed.js';
 
@@ -32,6 +33,10 @@ export function parseProcesses(shown: string): HaproxyProcesses {
   };
   return { current: pidsUnder('workers'), former: pidsUnder('old workers') };
 }
+
+/** For a file's `description`, by which a running HAProxy shows what it has loaded. */
+export const checksumOf = (text: string): string =>
+  createHash('sha256').update(text).digest('hex').slice(0, 16);
 
 /** The `description` of the file that HAProxy has loaded. Null if it has none. */
 export async function loadedDescription(socket = controlSocket): Promise<string | null> {

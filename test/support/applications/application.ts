@@ -17,7 +17,7 @@ import { fileURLToPath } from 'node:url';
 import { writesTable } from '../../../src/testbed/writer.js';
 import { environment } from '../command-line.js';
 
-export const sourceOf = (name: string): string =>
+const sourceOf = (name: string): string =>
   fileURLToPath(new URL(`../../../../test/support/applications/${name}`, import.meta.url));
 const python = ['python3-13', sourceOf('python_app.py')] as const;
 const node = [process.execPath, sourceOf('node-app.mjs')] as const;

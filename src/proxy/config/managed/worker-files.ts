@@ -1,10 +1,10 @@
 /** Makes the files of managed proxies that follow from the cluster. `--install` and the worker get the same text. Pure. */
 
-import { createHash } from 'node:crypto';
 import { proxyMark } from '../../../process/systemd/proxy-units.js';
 import { poolKeepaliveLines } from '../../../settings/keepalives.js';
 import { requiresTls } from '../../files/client-rules.js';
 import { haproxyCfg } from '../../files/haproxy-cfg.js';
+import { checksumOf } from '../../files/haproxy-control.js';
 import { workerFiles } from '../../files/managed.js';
 import { poolAccessOf } from '../../files/pool-access.js';
 import { entryLine, limitLines, poolEntryHost, sessionsPerPool } from '../../files/pool-limits.js';
@@ -26,8 +26,6 @@ export interface PoolFacts {
   /** The certificates with which the pool verifies the servers. Empty if it does not verify them. */
   readonly serverCa: string;
 }
-
-const checksumOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 16);
 
 const heading = (reader: string): readonly string[] => [
   `${proxyMark}. ${reader}`,
