@@ -15,8 +15,8 @@ build();
 const programs = await Programs.prepare(
   ['mainPaths'],
   [
-    ...(runs(/\b(path|pooled)\b/) ? [{ name: 'integration/parallel/proxy/pool-rules' }] : []),
-    ...(runs(/\bpeers\b/) ? [{ name: 'integration/parallel/from-patroni' }] : []),
+    ...(runs(/\b(path|pooled|rest)\b/) ? [{ name: 'integration/parallel/proxy/pool-rules' }] : []),
+    ...(runs(/\b(peers|rest)\b/) ? [{ name: 'integration/parallel/from-patroni' }] : []),
     ...(runs(/\b(restore|restoretest|archive|size|backup)\b/)
       ? [{ name: 'integration/parallel/restore/restore-test' }]
       : []),

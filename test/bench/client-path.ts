@@ -1,25 +1,20 @@
 /** Benchmark case `path`: what an HAProxy and a PgBouncer for each of three nodes cost, against a client without them. */
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { serverProcesses } from '../../src/process/processes.js';
 import type { TestCluster } from '../../src/testbed/cluster.js';
-import { costOf } from '../../src/testbed/process-cost.js';
 import { until } from '../../src/testbed/until.js';
 import { auditRows, writesTable } from '../../src/testbed/writer.js';
 import { ConfiguredProxy } from '../support/configured-proxy.js';
-import { guardsOf } from '../support/guards.js';
 import { startListeners } from '../support/haproxy.js';
 import type { Address } from '../support/http-client.js';
 import { PooledWriter } from '../support/pgbouncer.js';
 import { type Figure, median, merged, type Ratio, type Results } from './figure.js';
 import { lostRows } from './outages.js';
-import { warmUpMs } from './peers/idle-cost.js';
 import { createPgbenchTables, rateWith } from './pgbench.js';
 import { initTimes, type Site } from './site.js';
 import { WithPgkeeper } from './with-pgkeeper.js';
 
-const targets = { idle: 2.3, crash: 1.4, switchover: 1.5 };
+const targets = { crash: 1.4, switchover: 1.5 };
 const pgbenchRounds = 3;
 const pgbenchLoads = {
   'SELECT, 1 client': ['-S', '-c1'],
@@ -31,27 +26,23 @@ const loginAt = ({ host, port }: Address): string =>
   `host=${host} port=${port} user=app password=app dbname=postgres`;
 
 export async function measureClientPath(site: Site, runs: number): Promise<Results> {
-  const [bare, cluster] = [await site.installed({ hasGate: true }), await site.installed({ hasGate: true })];
+  const cluster = await site.installed({ hasGate: true });
   const proxies = [
     await ConfiguredProxy.create(),
     await ConfiguredProxy.create(),
     await ConfiguredProxy.create(),
   ] as const;
   try {
-    await startListeners(bare);
     await startProxies(cluster, proxies);
-    // The idle minute has to wait for the workers' first checks, so pgbench uses that time.
-    const [rates] = await Promise.all([measureTransactions(cluster, proxies[0]), delay(warmUpMs)]);
-    const idle = await measureIdleMinute(bare, cluster, proxies);
-    await bare.remove();
+    const rates = await measureTransactions(cluster, proxies[0]);
     const { ratios, figures } = await measureWaits(site, cluster, proxies, runs);
-    return { ratios, figures: [...idle, ...figures, ...rates] };
+    return { ratios, figures: [...figures, ...rates] };
   } finally {
     for (const proxy of proxies) proxy.remove();
   }
 }
 
-async function startProxies(cluster: TestCluster, proxies: readonly ConfiguredProxy[]): Promise<void> {
+export async function startProxies(cluster: TestCluster, proxies: readonly ConfiguredProxy[]): Promise<void> {
   const { server } = cluster.node('n1');
   await startListeners(cluster);
   await server.query(`create role app login password 'app'`);
@@ -89,58 +80,6 @@ async function measureTransactions(cluster: TestCluster, proxy: ConfiguredProxy)
       );
     }
   return merged(figures);
-}
-
-/** Both clusters run at the same time, so that the machine's speed is the same for both. */
-async function measureIdleMinute(
-  bare: TestCluster,
-  cluster: TestCluster,
-  proxies: readonly ConfiguredProxy[],
-): Promise<readonly Figure[]> {
-  const workersOf = ({ nodes }: TestCluster): readonly number[] =>
-    nodes.flatMap((node) => [node.worker.pid ?? 0, ...guardsOf(node)]);
-  const serversOf = ({ nodes }: TestCluster): readonly number[] =>
-    nodes.flatMap(({ server }) => serverProcesses(server.dataDirectory).map(({ pid }) => pid));
-  const groups = {
-    'workers and guards, without proxies': () => workersOf(bare),
-    'workers and guards, with proxies': () => workersOf(cluster),
-    'HAProxy and PgBouncer': () => proxies.flatMap(({ pids }) => pids),
-    'servers, without proxies': () => serversOf(bare),
-    'servers, with proxies': () => serversOf(cluster),
-  };
-  // A process may exit between the scan and the reading.
-  const read = (): Promise<readonly number[]> =>
-    until('the costs are read', () =>
-      Object.values(groups).map((pids) =>
-        pids()
-          .map(costOf)
-          .reduce((sum, cost) => sum + cost.cpuSeconds + cost.childCpuSeconds, 0),
-      ),
-    );
-  const before = await read();
-  await delay(60_000);
-  const used = (await read()).map((seconds, i) => seconds - (before[i] ?? 0));
-  const [without = 0, workers = 0, ofProxies = 0] = used;
-  const memoryOf = (name: string, one: TestCluster): Figure => ({
-    name: `idle: private memory of workers and guards, ${name} proxies`,
-    unit: 'MB',
-    values: [workersOf(one).reduce((sum, pid) => sum + costOf(pid).privateMb, 0)],
-  });
-  return [
-    ...Object.keys(groups).map((name, i) => ({
-      name: `idle minute: CPU of ${name}`,
-      unit: 's',
-      values: [used[i] ?? 0],
-    })),
-    {
-      name: `idle minute: CPU of workers, guards and proxies, against none (target: ${targets.idle})`,
-      unit: 'times',
-      values: [(workers + ofProxies) / without],
-      digits: 2,
-    },
-    memoryOf('without', bare),
-    memoryOf('with', cluster),
-  ];
 }
 
 /** From the old master's last commit to the new master's first. Null unless the master has changed since then. */

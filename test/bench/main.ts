@@ -25,6 +25,7 @@ import { measureGate } from './gate.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureLoads, measureMaxLoads } from './load.js';
 import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
+import { measureAtRest } from './peers/at-rest.js';
 import { Comparison } from './peers/comparison.js';
 import { measurePeers, peerParts } from './peers/schedule.js';
 import { measurePooledSessions } from './pooled-sessions.js';
@@ -40,7 +41,6 @@ import { measureStatements } from './statements.js';
 import { measureSubscription } from './subscription.js';
 import { measureManyTables, measureUpgrade } from './upgrade.js';
 import { measureWarming } from './warm.js';
-import { measureWatching } from './watching.js';
 
 /** By the name that --only takes. */
 const cases = {
@@ -80,10 +80,7 @@ const cases = {
     what: 'a dead postmaster with 1,000 sessions, against the same by hand; needs root',
   },
   standbys: { runs: 5, what: 'a crash with 1,000 sessions on each standby, against the same by hand' },
-  watching: {
-    runs: 1,
-    what: "an idle master's statements, logins and CPU after init, against the last release",
-  },
+  rest: { runs: 1, what: 'CPU, memory and logins of idle clusters beside Patroni, without and with proxies' },
   idle: { runs: 1, what: 'CPU and memory of worker and guard with default settings' },
   commits: { runs: 1, what: 'commits a second with and without workers' },
   http: { runs: 1, what: 'the latency of GET /primary' },
@@ -104,14 +101,14 @@ const cases = {
   pooled: { runs: 7, what: "the CPU time that it costs to keep a pool's clients apart" },
   path: {
     runs: 7,
-    what: 'three proxies with pools: their idle CPU, the wait in a crash and a switchover, and pgbench, against none',
+    what: 'three proxies with pools: the wait in a crash and a switchover, and pgbench, against none',
   },
   applications: {
     runs: 3,
     what: "five drivers' pools in a switchover, a rolling restart, a crash and a freeze",
   },
   connect: { runs: 3, what: 'five drivers behind pgkeeper connect while a host goes silent; needs root' },
-  peers: { runs: 5, what: 'faults and the idle cost, beside Patroni; its CPU limit needs root' },
+  peers: { runs: 5, what: 'faults, beside Patroni; its CPU limit needs root' },
 } as const;
 type CaseName = keyof typeof cases;
 
@@ -122,12 +119,13 @@ const usage = `npm run bench [-- options]
   --switchovers N   runs of switchover alone
   --seed N          the faults of random (default: a new seed, which is printed)
   --idle SECONDS    the length of a run of idle (default 45)
+  --minutes N       the length of rest (default 10)
   --http SECONDS    the length of a run of http (default 10)
   --tables N        the tables of tables (default 10000)
   --megabytes N     only this size in restore, restoretest and backup
   --share N         only this share of the full size in size (default: 0, 0.1 and 1)
   --rows KIND       only the frozen or only the new rows of warm
-  --gate on|off     the cases from load to watching only with or only without the commit gate
+  --gate on|off     the cases from load to standbys only with or only without the commit gate
   --peers PARTS     only these parts of peers: ${peerParts.join()}
   --bin DIR         PostgreSQL's programs in DIR
   --json FILE       writes every measured value there too
@@ -139,13 +137,25 @@ ${Object.entries(cases)
 
 const { values } = readArguments({
   usage,
-  numbers: ['runs', 'freezes', 'switchovers', 'seed', 'idle', 'http', 'tables', 'megabytes', 'share'],
+  numbers: [
+    'runs',
+    'freezes',
+    'switchovers',
+    'seed',
+    'idle',
+    'minutes',
+    'http',
+    'tables',
+    'megabytes',
+    'share',
+  ],
   options: {
     runs: { type: 'string' },
     freezes: { type: 'string' },
     switchovers: { type: 'string' },
     seed: { type: 'string' },
     idle: { type: 'string', default: '45' },
+    minutes: { type: 'string', default: '10' },
     http: { type: 'string', default: '10' },
     tables: { type: 'string', default: '10000' },
     megabytes: { type: 'string' },
@@ -268,7 +278,6 @@ for (const hasGate of gates.map((one) => one === 'on')) {
       (runs) => measureSessions(site, sessionCases[name], hasGate, runs),
       name === 'postmaster' ? whyNoLoad : whyNot,
     );
-  await run(['watching'], () => measureWatching(site, hasGate), whyNot);
 }
 await run(['idle'], (runs) => measureIdle(site, Number(values.idle), runs));
 await run(['commits'], (runs) => measureCommits(site, runs));
@@ -316,11 +325,17 @@ await run(
   (runs) => measureConnect(site, runs),
   () => whyNoHosts() ?? whyNoApplications(),
 );
+const whyNoPatroni = () => (hasPatroni() ? null : 'patroni-13 or etcd is missing');
+await run(
+  ['rest'],
+  () => measureAtRest(site, installation, Number(values.minutes)),
+  () => whyNoPatroni() ?? whyMissing('haproxy-13', 'pgbouncer-13'),
+);
 const peers = new Comparison();
 await run(
   ['peers'],
   (runs) => measurePeers(site, installation, peers, chosenPeerParts, runs).then(() => []),
-  () => (hasPatroni() ? null : 'patroni-13 or etcd is missing'),
+  whyNoPatroni,
 );
 
 const machine = `${cpus().length} x ${cpus()[0]?.model.trim() ?? '?'}, ${Math.round(totalmem() / 2 ** 30)} GiB, PostgreSQL ${installation.version}, Node.js ${process.version}`;

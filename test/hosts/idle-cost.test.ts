@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { warmUpMs } from '../bench/peers/idle-cost.js';
+import { warmUpMs } from '../bench/peers/at-rest.js';
 import { debian, debianUnit, PackagedCluster } from '../support/packaged-cluster.js';
 import type { SystemdHost } from '../support/systemd-hosts.js';
 

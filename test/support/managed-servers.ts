@@ -59,7 +59,7 @@ export class ManagedServers {
   }
 
   /** Runs a program as the servers' owner. */
-  async run({ folder }: TestServer, command: string, ...args: readonly string[]) {
+  async run({ folder }: Pick<TestServer, 'folder'>, command: string, ...args: readonly string[]) {
     return (await promisify(execFile)(command, args, { ...this.#asOwner(folder), timeout: 120_000 })).stdout;
   }
 

@@ -19,7 +19,7 @@ export class PgkeeperContender implements Contender {
   readonly servers: readonly TestServer[];
   readonly #cluster: TestCluster;
 
-  private constructor(cluster: TestCluster) {
+  constructor(cluster: TestCluster) {
     this.#cluster = cluster;
     this.servers = cluster.nodes.map(({ server }) => server);
   }

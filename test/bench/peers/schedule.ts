@@ -17,12 +17,12 @@ import {
   switchover,
   withoutDaemons,
 } from './faults.js';
-import { countingSettings, measureIdleCost } from './idle-cost.js';
+import { countingSettings } from './idle-clusters.js';
 import { PatroniContender, patroniTimers } from './patroni.js';
 import { PgkeeperContender } from './pgkeeper.js';
 import { type Fault, runTrial } from './trial.js';
 
-export const peerParts = ['idle', 'crash', 'switchover', 'cpu', 'host', 'daemons'] as const;
+export const peerParts = ['crash', 'switchover', 'cpu', 'host', 'daemons'] as const;
 type Part = (typeof peerParts)[number];
 
 function describeContenders(installation: PostgresInstallation): readonly string[] {
@@ -82,7 +82,6 @@ export async function measurePeers(
     contenders.map((one) => inTurns([one], faults));
 
   await withContenders(site, installation, async (contenders) => {
-    if (parts.includes('idle')) await allFinished(contenders.map((one) => measureIdleCost(comparison, one)));
     // The CPU decides these times, so only one cluster works at a time.
     await inTurns(contenders, [
       // Patroni notices a crash at a random point of its 10 s loop.
