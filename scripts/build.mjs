@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+import { build, transformSync } from 'esbuild';
 import { buildCredentialsAddon, needsCredentialsAddon } from './credentials-addon.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
@@ -80,7 +80,9 @@ function asFunction(text) {
     .replaceAll(/\bimport\((?=")/g, 'importPackage(')
     // esbuild leaves such characters in regular expressions. One of them would double the memory of the whole text.
     .replaceAll(/[\u0080-\uffff]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
-  return `(function (module, require, importPackage, moduleUrl) { ${code}\nmodule.exports.modules = [${modules}];\n})`;
+  const whole = `(function (module, require, importPackage, moduleUrl) { ${code}\nmodule.exports.modules = [${modules}];\n})`;
+  // Each worker keeps this text in memory. The names stay, for stack traces.
+  return transformSync(whole, { minifyWhitespace: true, lineLimit: 200, target: 'node20' }).code;
 }
 
 for (const { path, text } of bundles) writeFileSync(path, asFunction(text));

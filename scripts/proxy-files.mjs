@@ -5,5 +5,5 @@ import { loadSource } from './setup.mjs';
 
 readArguments({ usage: 'Usage: node scripts/proxy-files.mjs', options: {} });
 
-const { deployFiles } = await loadSource('proxy/deploy-files');
+const { deployFiles } = await loadSource('proxy/files/deploy-files');
 for (const [path, text] of deployFiles()) writeFileSync(new URL(`../deploy/${path}`, import.meta.url), text);

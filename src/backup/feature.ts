@@ -1,6 +1,13 @@
 /** The worker's jobs for backups and the WAL archive. */
 
-import { type Feature, type FeatureContext, hasNewPlace, isCalmNode, upkeepMs } from '../jobs/feature.js';
+import {
+  type Feature,
+  type FeatureContext,
+  hasNewPlace,
+  isCalmNode,
+  stillMs,
+  upkeepMs,
+} from '../jobs/feature.js';
 import { ArchiveAccess } from './jobs/archive-access.js';
 import { ArchiveUpkeep } from './jobs/archive-upkeep.js';
 import { BackupService } from './jobs/backup-service.js';
@@ -37,6 +44,7 @@ export function backupFeature(context: BackupContext): BackupFeature {
       {
         name: 'archive',
         everyMs: upkeepMs,
+        stillMs,
         busyMs: 1000,
         when: context.keepsSlots,
         run: (withSession) => withSession((client) => archive.tend(client)),
@@ -46,6 +54,7 @@ export function backupFeature(context: BackupContext): BackupFeature {
         name: 'archive-access',
         servesCommands: true,
         everyMs: upkeepMs,
+        stillMs: 20_000,
         // A rewind or a copy may be changing the files.
         when: () => !['unknown', 'unreachable', 'fenced', 'rejoining'].includes(situation().state.name),
         run: () => access.run(),

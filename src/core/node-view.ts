@@ -6,6 +6,7 @@
 import { isCutOff, isSeenCutOff } from './detection/cut-off.js';
 import { lapseOfMaster } from './detection/master-lease.js';
 import { mayHaveLeftRecovery } from './election/election-round.js';
+import { memoize } from './formats/memoize.js';
 import { isSameName, parseStandbyNames } from './formats/standby-names.js';
 import { matchesNodeName } from './formats/worker-names.js';
 import { heldVoters, leaseUntil, neededVotes } from './lease/lease.js';
@@ -172,6 +173,8 @@ function servesReads(k: Keeper, local: Observation): boolean {
   return role.kind === 'standby' || (role.kind === 'electing' && !mayHaveLeftRecovery(role));
 }
 
+const parseWish = memoize(parseStandbyNames);
+
 function syncMethod(k: Keeper): NodeView['sync'] {
   const { registry, settings } = k;
   if (registry === null || registry.syncNeeded === 0 || !registry.syncMembers.includes(settings.name))
@@ -179,7 +182,7 @@ function syncMethod(k: Keeper): NodeView['sync'] {
   // A standby that is cut off does not learn that the master has dropped it from the set.
   const master = masterLink(k);
   if (master?.session !== 'open') return null;
-  const parsed = parseStandbyNames(registry.syncWish);
+  const parsed = parseWish(registry.syncWish);
   if (parsed.kind === 'parsed' && parsed.value.method === 'quorum') return 'quorum';
   // With FIRST k, commits wait only for the k streaming members of the highest priority.
   const awaited = (master.observation?.replication ?? [])
@@ -202,6 +205,13 @@ function lagBytes(k: Keeper, local: Observation): number | null {
   return Math.max(0, Number(master.observation.received - replayed));
 }
 
-function withoutSecrets({ primaryConninfo: _, registry: __, ...rest }: Observation): ServerView {
+/** Each role check asks for a view. An observation is immutable. */
+const serverViews = new WeakMap<Observation, ServerView>();
+
+function withoutSecrets(observation: Observation): ServerView {
+  const known = serverViews.get(observation);
+  if (known !== undefined) return known;
+  const { primaryConninfo: _, registry: __, ...rest } = observation;
+  serverViews.set(observation, rest);
   return rest;
 }

@@ -39,7 +39,7 @@ import {
   seenSince,
 } from './links/links.js';
 import { ingestLocalClusterState } from './links/local-cluster-state.js';
-import { trackRest } from './links/rest.js';
+import { isAtRest, sendRestingHeartbeats, skipsDecisions, trackRest } from './links/rest.js';
 import { postponesLogin, trackDelays } from './links/starvation.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
@@ -80,9 +80,17 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   trackTieBreak(k);
   trackLateness(k);
   const turn = newTurn();
-  ingest(k, turn, event);
+  const arrived = ingest(k, turn, event);
+  trackRest(k, turn, event, arrived);
+  if (skipsDecisions(k, turn, event, arrived)) turn.isHeartbeat = true;
+  else decideAll(k, turn, event);
+  k.delays.wakeAt = turn.wakeAt;
+  return turn;
+}
+
+function decideAll(k: Keeper, turn: Turn, event: KeeperEvent): void {
   markLateLinks(k, turn, event);
-  trackRest(k, event);
+  const rests = isAtRest(k);
   trackResignation(k);
   trackTieBreak(k);
   finishReleases(k, turn);
@@ -105,11 +113,11 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   report(k, turn);
   openLinks(k, turn);
   listen(k, turn);
-  k.delays.wakeAt = turn.wakeAt;
-  return turn;
+  k.decideAt = turn.wakeAt;
+  if (rests) sendRestingHeartbeats(k, turn);
 }
 
-function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
+function ingest(k: Keeper, turn: Turn, event: KeeperEvent): Arrived | null {
   if (event.kind === 'settings') {
     k.formerFencingWaitEndsAt = Math.max(k.formerFencingWaitEndsAt, k.now + (k.settings.fencingWaitMs ?? 0));
     k.settings = event.settings;
@@ -181,6 +189,7 @@ function ingest(k: Keeper, turn: Turn, event: KeeperEvent): void {
     case 'idle':
       break;
   }
+  return arrived;
 }
 
 /** After a hint, poll the local server and the master again at once. */

@@ -38,7 +38,8 @@ export function createAdapters(
     isMaster,
     isStarved,
     isAtRest,
-  }: Readonly<Record<'isServing' | 'isMaster' | 'isStarved' | 'isAtRest', () => boolean>>,
+    isStill,
+  }: Readonly<Record<'isServing' | 'isMaster' | 'isStarved' | 'isAtRest' | 'isStill', () => boolean>>,
   emit: Emit,
   onPayload: (payload: string) => void,
 ): Adapters {
@@ -57,7 +58,7 @@ export function createAdapters(
     emit,
     failoverMs: () => failoverTimeMs(live.core),
     mayWrite: isServing,
-    isRare: () => (isMaster() ? isStarved() : isAtRest()),
+    isRare: () => (isMaster() ? isStarved() || isStill() : isAtRest()),
     warn: (message) => logger.warn(message),
     onTroubles: (troubles) => notices.show(troubles),
   });

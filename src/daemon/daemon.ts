@@ -140,6 +140,7 @@ export class Daemon {
         isMaster: () => this.#situation.isMaster,
         isStarved,
         isAtRest: () => this.#worker.isAtRest(),
+        isStill: () => this.#worker.isStill(),
       },
       emit,
       (payload) => this.#jobs.onNotification(payload),
@@ -167,6 +168,7 @@ export class Daemon {
       () => {
         this.#hooks.role.check();
         this.#jobs.onTurn();
+        this.#diskProbe.review();
         this.#routing.review(performance.now());
         this.#heldChecks.review();
         this.#fitWatchdog();

@@ -7,7 +7,7 @@
 import type { ReasonRecord } from '../core/model/reasons.js';
 import { hasZones } from '../core/model/zones.js';
 import type { RoleRequest } from '../http/route.js';
-import { isCalmNode, soonMs, upkeepMs } from '../jobs/feature.js';
+import { isCalmNode, soonMs, stillMs, upkeepMs } from '../jobs/feature.js';
 import type { Job, Next } from '../jobs/scheduler.js';
 import type { Situation } from '../jobs/situation.js';
 import { formatZoneNotice } from '../postgres/reports/zone-notice.js';
@@ -89,6 +89,7 @@ export class JobList {
   /** A reader of pgkeeper.health waits for the diagnosis of a new cluster state. */
   onTurn(): void {
     const { worker, scheduler } = this.#options;
+    scheduler.setChangedAt(worker.changedAt());
     if (worker.isStale() !== this.#isStale) scheduler.resume('stale-data');
     this.#isStale = worker.isStale();
     if (worker.seesLapse() && !this.#seesLapse)
@@ -173,6 +174,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
     {
       name: 'other-shutdowns',
       everyMs: 2000,
+      stillMs: 4000,
       when: () => !worker.isStarved(),
       run: () => parts.shutdown.probeOthers(),
     },
@@ -192,6 +194,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       servesCommands: true,
       first: 0,
       everyMs: upkeepMs,
+      stillMs,
       busyMs: 1000,
       run: (withSession) => withSession((client, isSpare) => housekeeping.run(client, isSpare)),
     },
@@ -221,6 +224,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
     {
       name: 'slots',
       everyMs: upkeepMs,
+      stillMs,
       when: () => slots.mayRun(),
       run: (withSession) => slots.run(withSession),
       stop: () => parts.sessionOnMaster.end(),
@@ -236,6 +240,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
     {
       name: 'dry-run',
       everyMs: upkeepMs,
+      stillMs,
       when: () => slots.keepsSlots() && !situation().isMaster,
       run: async (): Promise<Next> => {
         await dryRunEpoch();
@@ -246,6 +251,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       name: 'requests',
       servesCommands: true,
       everyMs: 3000,
+      stillMs,
       // A command probes every worker before its real request.
       busyMs: 500,
       busyForMs: 60_000,
@@ -256,6 +262,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       name: 'settings',
       servesCommands: true,
       everyMs: 2000,
+      stillMs,
       // The next step of `pgkeeper set` or `pgkeeper hba` follows at once.
       busyMs: 250,
       busyForMs: 10_000,
@@ -277,10 +284,11 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       run: () => parts.keepWarm.run(),
       stop: () => parts.keepWarm.stop(),
     },
-    { name: 'durability', everyMs: 500, run: () => durability.run(), stop: () => durability.stop() },
+    { name: 'durability', everyMs: 500, stillMs, run: () => durability.run(), stop: () => durability.stop() },
     {
       name: 'zones',
       everyMs: 1000,
+      stillMs,
       run: () =>
         parts.zoneNotice.show(
           formatZoneNotice(settings().zoneMode, hasZones(worker.registry ?? { nodes: [] })),
@@ -302,12 +310,10 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       name: 'host',
       first: 0,
       everyMs: 2000,
-      run: async (): Promise<void> => {
-        await hostWatch.run();
-        await logins.watchSocket();
-      },
+      run: () => hostWatch.run(),
       stop: () => hostWatch.stop(),
     },
+    { name: 'socket', first: 0, everyMs: 2000, stillMs: upkeepMs, run: () => logins.watchSocket() },
     {
       name: 'addresses',
       first: 0,
@@ -319,6 +325,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
     {
       name: 'listening',
       everyMs: 5000,
+      stillMs: upkeepMs,
       when: () => !situation().state.isChanging,
       run: () => parts.listening.run(),
       stop: () => parts.listening.stop(),
@@ -326,6 +333,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
     {
       name: 'streaming',
       everyMs: 1000,
+      stillMs,
       when: () => !situation().isMaster,
       run: () => streaming.run(),
       stop: () => streaming.stop(),
@@ -333,6 +341,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
     {
       name: 'promotion',
       everyMs: 1000,
+      stillMs,
       isFixed: true,
       when: () => mayBePromoted(situation()),
       run: (withSession) => withSession((client) => parts.promotion.run(client)),
@@ -387,6 +396,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       name: 'diagnosis',
       servesCommands: true,
       everyMs: 1000,
+      stillMs: 4000,
       busyMs: 250,
       run: () => parts.diagnosis.run(),
       stop: () => parts.diagnosis.stop(),
@@ -395,6 +405,7 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       name: 'rebuild',
       servesCommands: true,
       everyMs: 3000,
+      stillMs,
       busyMs: 1000,
       when: () => {
         const { isMaster, isCalm, state, view } = situation();

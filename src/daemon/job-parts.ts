@@ -98,6 +98,7 @@ export type JobName =
   | 'logins'
   | 'readiness'
   | 'password'
+  | 'socket'
   | 'diagnosis'
   | 'findings'
   | 'outcomes'
@@ -282,6 +283,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
       onChange,
       onFileChange: () => {
         parts.clusterSettings.recheck();
+        scheduler.wake('settings', 0);
         checks.soon();
       },
     }),

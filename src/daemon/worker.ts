@@ -38,6 +38,8 @@ export async function runWorker(asked: LoadRequest, handover = false): Promise<E
   setFlagsFromString('--no-incremental-marking');
   // On a busy host, each collection would wait until its other threads get the CPU.
   setFlagsFromString('--no-parallel-scavenge');
+  // Otherwise the heap for new objects grows to 32 MB, although nearly all of them die at once.
+  setFlagsFromString('--semi-space-growth-factor=1');
   optimizeLate();
   useTcpRoutes(findTcpRoute, 'worker');
   const given = givenDataPath(request);

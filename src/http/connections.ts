@@ -1,11 +1,10 @@
 /**
- * Limits what HTTP clients can cost the event loop, which also renews the lease. The HTTP parser gets the head
- * of one request for each connection and nothing more. Given a whole socket, it would parse thousands of
- * pipelined requests in one turn.
+ * Limits what HTTP clients can cost the event loop, which also renews the lease. Only the head of one request is
+ * read from each connection, so a client cannot have thousands of pipelined requests answered in one turn.
  */
 import type { Socket } from 'node:net';
-import { Duplex } from 'node:stream';
-import { strictHead } from './request-head.js';
+import { formatAnswer } from './messages.js';
+import { textAnswer } from './route.js';
 
 export const limits = {
   connections: 256,
@@ -60,10 +59,8 @@ function peerOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress} ${remotePort}`;
 }
 
-const tooLarge = 'HTTP/1.1 431 Request Header Fields Too Large\r\nconnection: close\r\n\r\n';
-
-/** Calls `serve` with a stream that yields the head of the first request, and writes to `socket`. */
-export function takeOneRequest(socket: Socket, serve: (stream: Duplex) => void): void {
+/** Calls `serve` with the head of the first request. */
+export function takeOneRequest(socket: Socket, serve: (head: string) => void): void {
   /** Null once the head is complete or refused. */
   let head: string | null = '';
   let surplus = 0;
@@ -74,7 +71,7 @@ export function takeOneRequest(socket: Socket, serve: (stream: Duplex) => void):
   socket.once('end', () => {
     // A client may close its side instead of sending the blank line.
     if (head?.endsWith('\n')) {
-      serve(streamOf(head, socket));
+      serve(head);
       head = null;
     }
     dropIfIncomplete();
@@ -89,37 +86,13 @@ export function takeOneRequest(socket: Socket, serve: (stream: Duplex) => void):
     const text = head + chunk.toString('latin1', 0, limits.headBytes - head.length);
     const [blankLine] = /\n\r?\n/.exec(text) ?? [];
     head = blankLine === undefined && text.length < limits.headBytes ? text : null;
-    if (blankLine !== undefined) serve(streamOf(text.slice(0, text.indexOf(blankLine)), socket));
-    else if (head === null) {
-      socket.write(tooLarge);
-      finish(socket);
-    }
+    if (blankLine !== undefined) serve(text.slice(0, text.indexOf(blankLine)));
+    else if (head === null) finish(socket, formatAnswer(textAnswer(431, 'the request is too large')));
   });
-}
-
-function streamOf(head: string, socket: Socket): Duplex {
-  const stream = new Duplex({
-    read: () => undefined,
-    write: (chunk: Buffer, _encoding, done) => {
-      socket.write(chunk);
-      done();
-    },
-    final: (done) => {
-      finish(socket);
-      done();
-    },
-    destroy: (_error, done) => {
-      finish(socket);
-      done(null);
-    },
-  });
-  stream.push(strictHead(head), 'latin1');
-  socket.once('close', () => stream.destroy());
-  return stream;
 }
 
 /** Lets the client close first. Closing with unread data resets the connection, which can lose the answer. */
-function finish(socket: Socket): void {
+export function finish(socket: Socket, answer: Buffer): void {
   if (socket.writableEnded || socket.destroyed) return;
-  socket.end(() => socket.setTimeout(limits.stepMs, () => socket.destroy()));
+  socket.end(answer, () => socket.setTimeout(limits.stepMs, () => socket.destroy()));
 }

@@ -30,7 +30,8 @@ export async function readTokenDigest(tokenFile: string | null): Promise<Buffer 
 /** `authorization` is the header of that name. */
 export function isAuthorized({ tokenDigest }: Credentials, authorization = ''): boolean {
   if (tokenDigest === null) return true;
-  return timingSafeEqual(digestOf(/^Bearer +(\S+)$/i.exec(authorization)?.[1] ?? ''), tokenDigest);
+  const [, token] = /^Bearer +(\S+)$/i.exec(authorization) ?? [];
+  return token !== undefined && timingSafeEqual(digestOf(token), tokenDigest);
 }
 
 async function readCertificate(certFile: string, keyFile: string): Promise<Credentials['tls']> {

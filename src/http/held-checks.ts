@@ -5,7 +5,7 @@
 import type { NodeView } from '../core/node-view.js';
 
 /** Further checks are answered at once. Anybody may send one, and the listener never closes a held one. */
-export const maxHeldChecks = 128;
+export const maxHeldChecks = 172;
 const maxWaitMs = 5000;
 /** A held check hides a cut cable from HAProxy for a second. With a shorter T, that would keep sessions on a deposed master. */
 const minFailoverMs = 2000;

@@ -1,9 +1,8 @@
 /** The read-only HTTP listener: binds the port, and answers each request from its route. */
 import { once } from 'node:events';
-import * as http from 'node:http';
 import * as net from 'node:net';
 import * as tls from 'node:tls';
-import { Connections, limits, takeOneRequest } from './connections.js';
+import { Connections, finish, limits, takeOneRequest } from './connections.js';
 import {
   type CredentialFiles,
   type Credentials,
@@ -11,6 +10,7 @@ import {
   readCredentials,
   readTokenDigest,
 } from './credentials.js';
+import { formatAnswer, parseHead, type Request } from './messages.js';
 import { documentedPath } from './patroni-paths.js';
 import { type Answer, type Routes, textAnswer, withHeader } from './route.js';
 
@@ -40,21 +40,17 @@ export async function listen(
 ): Promise<Listener> {
   let credentials = await readCredentials(options);
   const connections = new Connections();
-  // The parser gets no Host header: see request-head.ts.
-  const parser = http.createServer({ requireHostHeader: false }, (request, response) => {
-    answerOf(request, routes, credentials, connections)
-      .then((answer) => send(response, answer))
-      .catch((error: unknown) => {
-        onError(error);
-        if (response.headersSent) response.destroy();
-        else send(response, textAnswer(500, "internal error; see the worker's log"));
-      });
-  });
+  const serve = async (socket: net.Socket, request: Request | null): Promise<void> => {
+    try {
+      const answer = await answerOf(request, socket, routes, credentials, connections);
+      finish(socket, formatAnswer(answer, request?.method));
+    } catch (error) {
+      onError(error);
+      finish(socket, formatAnswer(textAnswer(500, "internal error; see the worker's log"), request?.method));
+    }
+  };
   const server = createServer(credentials, (socket) =>
-    takeOneRequest(socket, (stream) => {
-      const { remoteAddress, remotePort } = socket;
-      parser.emit('connection', Object.assign(stream, { remoteAddress, remotePort }));
-    }),
+    takeOneRequest(socket, (head) => void serve(socket, parseHead(head))),
   );
   server.on('connection', (socket) => connections.admit(socket));
   server.listen({ port: options.port, ...(options.host === null ? {} : { host: options.host }) });
@@ -90,36 +86,25 @@ function createServer(credentials: Credentials, serve: (socket: net.Socket) => v
   return server.on('tlsClientError', (_, socket) => socket.destroy());
 }
 
-async function answerOf(
-  request: http.IncomingMessage,
+function answerOf(
+  request: Request | null,
+  socket: net.Socket,
   routes: Pick<Routes, 'get'>,
   credentials: Credentials,
   connections: Connections,
-): Promise<Answer> {
-  const { method = '' } = request;
+): Answer | Promise<Answer> {
+  if (request === null) return textAnswer(400, 'this is no HTTP request');
+  const { method, path, query, authorization, serverState } = request;
   if (!methods.includes(method))
     return withHeader(textAnswer(405, 'this listener is read-only'), 'allow', methods.join(', '));
-  const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '') ?? [];
   const route = routes.get(path) ?? routes.get(documentedPath(method, path));
   if (route === undefined) return textAnswer(404, 'no such path; try /primary, /replica, /metrics or /ui');
-  const hasToken = isAuthorized(credentials, request.headers.authorization);
+  const hasToken = isAuthorized(credentials, authorization);
   if (!hasToken && !route.isOpen)
     return withHeader(textAnswer(401, tokenAdvice), 'www-authenticate', 'Bearer');
-  const state = request.headers['x-haproxy-server-state'];
-  return route.answer(new URLSearchParams(query), hasToken, request.socket.remoteAddress, {
+  return route.answer(new URLSearchParams(query), hasToken, socket.remoteAddress, {
     tokenDigest: credentials.tokenDigest,
-    isSeenUp: typeof state === 'string' ? state.startsWith('UP') : undefined,
-    keepOpen: (released) => connections.keepOpen(request.socket, released),
+    isSeenUp: serverState?.startsWith('UP'),
+    keepOpen: (released) => connections.keepOpen(socket, released),
   });
-}
-
-function send(response: http.ServerResponse, { status, headers, body }: Answer): void {
-  response.writeHead(status, {
-    'cache-control': 'no-store',
-    'x-content-type-options': 'nosniff',
-    ...headers,
-    'content-length': Buffer.byteLength(body),
-    connection: 'close',
-  });
-  response.end(body);
 }

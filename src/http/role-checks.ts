@@ -62,12 +62,19 @@ export function roleChecks(node: NodeSource): Routes {
     ...checks.flatMap(([paths, check]) => paths.split(' ').map((path) => [path, route(check)] as const)),
     ['/readiness', route(orPrimary(replica), { lag: String(readyLagBytes), replication_state: 'streaming' })],
     ['/liveness', { isOpen: true, answer: liveness }],
-    [
-      '/cut-off',
-      { isOpen: true, answer: () => (node.view().isCutOff ? textAnswer(200, 'yes') : textAnswer(503, 'no')) },
-    ],
+    ['/cut-off', cutOffRoute(node)],
     ['/stepped-down', steppedDownRoute(node)],
   ]);
+}
+
+function cutOffRoute(node: NodeSource): Route {
+  const isCutOff = (view: NodeView): boolean => view.isCutOff === true;
+  const answerFor = (view: NodeView): Answer =>
+    isCutOff(view) ? textAnswer(200, 'yes') : textAnswer(503, 'no');
+  return {
+    isOpen: true,
+    answer: (query, _, __, caller) => answerAtChange(node, query, caller, isCutOff, answerFor),
+  };
 }
 
 /** The header tells this "no" from a 503 of any other program at this address. */

@@ -17,6 +17,8 @@ import type { Warnings } from './warnings.js';
 
 /** The usual period of a job. */
 export const upkeepMs = 10_000;
+/** The usual period of a job that can wait for a change. */
+export const stillMs = 30_000;
 /** The delay after a change of the cluster. It is long enough to stay out of the way of a failover. */
 export const soonMs = 1000;
 

@@ -33,6 +33,11 @@ export interface Job<Name extends string = string> {
   readonly name: Name;
   /** Ticks are multiples of a period on the monotonic clock, so jobs share their wake-ups. */
   readonly everyMs: number | (() => number);
+  /**
+   * Replaces `everyMs` while no server has changed since the last run began (core/links/rest.ts). So a job that only reads
+   * the servers' tables, their settings or pgkeeper's sessions misses nothing.
+   */
+  readonly stillMs?: number;
   readonly busyMs?: number;
   /** How long `busyMs` applies after a run has returned 'busy'. Default: for one run. */
   readonly busyForMs?: number;
@@ -63,6 +68,7 @@ interface Entry {
   readonly job: Job;
   readonly maxMs: number;
   next: Next;
+  startedAt: number;
   /** The end of the last run, from which `next` counts. */
   since: number;
   busyUntil: number;
@@ -81,6 +87,7 @@ export class Scheduler<Name extends string = string> {
   #timerAt = Infinity;
   #pausedUntil = 0;
   #hasStopped = false;
+  #changedAt = Infinity;
 
   constructor(options: SchedulerOptions) {
     this.#options = options;
@@ -93,7 +100,17 @@ export class Scheduler<Name extends string = string> {
     this.#entries = jobs.map((job) => {
       const maxMs = job.isFixed === true ? Infinity : this.periodOf(job.name, Infinity);
       const next = job.first ?? 'idle';
-      return { job, maxMs, next, since, busyUntil: 0, wakeAt: Infinity, isRunning: false, isResumed: false };
+      return {
+        job,
+        maxMs,
+        next,
+        startedAt: -Infinity,
+        since,
+        busyUntil: 0,
+        wakeAt: Infinity,
+        isRunning: false,
+        isResumed: false,
+      };
     });
     this.#setTimer();
   }
@@ -121,6 +138,19 @@ export class Scheduler<Name extends string = string> {
     this.#setTimer();
   }
 
+  /**
+   * The jobs that were put off run at once for a change. Infinity = the worker does not rest, so anything may change at any
+   * time. They must not all start in a failover, and so wait for their next tick then.
+   */
+  setChangedAt(at: number): void {
+    if (at === this.#changedAt) return;
+    if (at === Infinity)
+      for (const entry of this.#entries)
+        if (isPutOff(entry, this.#changedAt)) entry.since = performance.now();
+    this.#changedAt = at;
+    this.#setTimer();
+  }
+
   /** Ends the shared session. The next use opens another. */
   endSession(): void {
     this.#session.end();
@@ -135,11 +165,10 @@ export class Scheduler<Name extends string = string> {
   }
 
   #dueAt(entry: Entry): number {
-    return Math.max(dueAt(entry), entry.job.isFixed === true ? 0 : this.#pausedUntil);
+    return Math.max(dueAt(entry, this.#changedAt), entry.job.isFixed === true ? 0 : this.#pausedUntil);
   }
 
-  #setTimer(): void {
-    const at = Math.min(...this.#entries.map((entry) => this.#dueAt(entry)));
+  #setTimer(at = Math.min(...this.#entries.map((entry) => this.#dueAt(entry)))): void {
     if (this.#hasStopped || at === this.#timerAt) return;
     clearTimeout(this.#timer);
     this.#timerAt = at;
@@ -155,7 +184,8 @@ export class Scheduler<Name extends string = string> {
     else this.#pausedUntil ||= until + starvedPauseMs;
     const hasTurnBegun = this.#pausedUntil <= until;
     for (const entry of isStarved ? this.#entries.toSorted((a, b) => dueAt(a) - dueAt(b)) : this.#entries) {
-      const at = hasTurnBegun && entry.job.servesCommands ? dueAt(entry) : this.#dueAt(entry);
+      const at =
+        hasTurnBegun && entry.job.servesCommands ? dueAt(entry, this.#changedAt) : this.#dueAt(entry);
       if (this.#hasStopped || at > until) continue;
       if (isStarved && entry.job.isFixed !== true && entry.job.when?.() !== false)
         this.#pausedUntil = until + starvedPauseMs;
@@ -170,6 +200,7 @@ export class Scheduler<Name extends string = string> {
     const subject = `job ${job.name}`;
     let next: Next = 'idle';
     entry.isRunning = true;
+    entry.startedAt = performance.now();
     try {
       if (job.when?.() !== false)
         next = (await job.run((work, mayRun = job.when) => this.#withSession(job, work, mayRun))) ?? 'idle';
@@ -185,7 +216,7 @@ export class Scheduler<Name extends string = string> {
     if (entry.next === 'asleep') entry.wakeAt = Infinity;
     entry.isRunning = false;
     entry.isResumed = false;
-    this.#setTimer();
+    this.#setTimer(Math.min(this.#timerAt, this.#dueAt(entry)));
   }
 
   /** A server that is down is reported elsewhere, so a failure is no warning. */
@@ -205,10 +236,16 @@ export class Scheduler<Name extends string = string> {
   }
 }
 
-function dueAt({ job, maxMs, next, since, wakeAt, isRunning }: Entry): number {
+function isPutOff({ job, next, startedAt }: Entry, changedAt: number): boolean {
+  return job.stillMs !== undefined && next === 'idle' && startedAt > changedAt;
+}
+
+function dueAt(entry: Entry, changedAt = Infinity): number {
+  const { job, maxMs, next, since, wakeAt, isRunning } = entry;
   if (isRunning || next === 'asleep') return Infinity;
   if (typeof next === 'number') return Math.min(wakeAt, since + next);
   const everyMs = Math.min(maxMs, typeof job.everyMs === 'number' ? job.everyMs : job.everyMs());
-  const periodMs = next === 'busy' ? Math.min(everyMs, job.busyMs ?? everyMs) : everyMs;
+  const idleMs = (isPutOff(entry, changedAt) && job.stillMs) || everyMs;
+  const periodMs = next === 'busy' ? Math.min(everyMs, job.busyMs ?? everyMs) : idleMs;
   return Math.min(wakeAt, Math.floor(since + untilTickMs(periodMs, since)));
 }

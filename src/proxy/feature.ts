@@ -1,6 +1,6 @@
 /** The worker's jobs for HAProxy and the pools. */
 
-import { type Feature, type FeatureContext, soonMs, upkeepMs } from '../jobs/feature.js';
+import { type Feature, type FeatureContext, soonMs, stillMs, upkeepMs } from '../jobs/feature.js';
 import { endFormerSessions } from './jobs/former-sessions.js';
 import { LostClients, lostClientsEveryMs } from './jobs/lost-clients.js';
 import { PoolClosing } from './jobs/pool-closing.js';
@@ -52,6 +52,7 @@ export function proxyFeature(context: ProxyContext): ProxyFeature {
         // Another worker takes a proxy for blocked if this one publishes it late.
         isFixed: true,
         everyMs: proxyWatchMs,
+        stillMs: 2 * proxyWatchMs,
         run: () => proxies.run(),
         stop: () => proxies.stop(),
       },
@@ -61,6 +62,7 @@ export function proxyFeature(context: ProxyContext): ProxyFeature {
         isFixed: true,
         first: soonMs,
         everyMs: upkeepMs,
+        stillMs: 20_000,
         // A rewind or a copy may be changing the files.
         when: () => situation().isServing && situation().state.name !== 'standby:electing',
         run: (withSession) => addresses.run(withSession),
@@ -86,6 +88,7 @@ export function proxyFeature(context: ProxyContext): ProxyFeature {
         name: 'proxy-updates',
         first: soonMs,
         everyMs: proxyUpdatesEveryMs,
+        stillMs,
         run: (withSession) => updates.run(withSession),
       },
       {
@@ -93,6 +96,7 @@ export function proxyFeature(context: ProxyContext): ProxyFeature {
         // It also runs during an election, and ends the sessions as soon as that is over.
         isFixed: true,
         everyMs: upkeepMs,
+        stillMs,
         busyMs: 1000,
         when: () => updates.isManaging,
         run: () => endFormerSessions(logger),
@@ -106,7 +110,9 @@ export function proxyFeature(context: ProxyContext): ProxyFeature {
       if (now.state.role !== before.state.role) scheduler.wake('pools', poolsSoonMs);
     },
     onRoleCheck(asked) {
-      if (proxies.lists.add(asked, performance.now())) scheduler.wake('proxy-addresses', 0);
+      if (!proxies.lists.add(asked, performance.now())) return;
+      scheduler.wake('proxy-addresses', 0);
+      scheduler.wake('proxies', proxyWatchMs);
     },
     onReload() {
       addresses.onReload();

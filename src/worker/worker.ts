@@ -13,12 +13,12 @@ import { expireVotes } from '../core/lease/lease.js';
 import { findUnseenPermit, isSpared, sampleEveryMs } from '../core/lease/permit.js';
 import { addSample } from '../core/lease/watch.js';
 import { livingMaster, serverNamed, voterNamed, votersOf } from '../core/links/links.js';
-import { isAtRest } from '../core/links/rest.js';
+import { isAtRest, isStill } from '../core/links/rest.js';
 import { isStarvedMaster } from '../core/links/starvation.js';
 import type { KeeperEvent, Rebuild } from '../core/model/events.js';
 import { newKeeper } from '../core/model/new-keeper.js';
 import { comesBackFenced, isMasterLeaving, openRequest } from '../core/model/plan.js';
-import type { Note } from '../core/model/reasons.js';
+import type { Note, ReasonRecord } from '../core/model/reasons.js';
 import type { Keeper } from '../core/model/state.js';
 import type { CutOffTarget } from '../core/model/types.js';
 import {
@@ -69,6 +69,7 @@ export class Worker {
   #running = false;
   #stopped = false;
   #cancelWake: () => void = () => undefined;
+  #wakeAt = Number.POSITIVE_INFINITY;
   #shown: WorkerView = { state: '', nodes: 0, hasRole: false, isClaiming: false, masterLeaves: false };
   #recent: KeeperEvent[] = [];
   #offsetMs: number;
@@ -267,24 +268,33 @@ export class Worker {
   }
 
   #turn(event: KeeperEvent): void {
-    const { clock, log } = this.#ports;
+    const { clock } = this.#ports;
     const now = clock.monotonicMs();
     this.#noticeSleep(now);
     this.#sampleWatcher(now);
     this.#recall(event);
     const turn = this.#step(event, now);
+    if (!turn.isHeartbeat) this.#publish(turn.reasons);
+    for (const effect of turn.effects) perform(effect, this.#ports, this.#conninfoOf);
+    if (event.kind === 'wake' || turn.wakeAt !== this.#wakeAt) {
+      this.#cancelWake();
+      if (Number.isFinite(turn.wakeAt)) this.#cancelWake = clock.wakeAt(turn.wakeAt, this.#onWake);
+      this.#wakeAt = turn.wakeAt;
+    }
+    this.#turns += 1;
+    if (turn.isHeartbeat) return;
+    this.#ports.pools.expectResume?.(this.#requestForThisNode());
+    this.#onTurn();
+  }
+
+  /** The guard and the gate get their orders before any effect. */
+  #publish(reasons: readonly ReasonRecord[]): void {
     const state = stateName(this.#keeper);
-    for (const record of turn.reasons) log.decision(record, state);
+    for (const record of reasons) this.#ports.log.decision(record, state);
     this.#show(state);
     this.#ports.guard?.tell(guardOrder(this.#keeper));
     this.#ports.gate?.tell(gateOrder(this.#keeper));
     this.#remember();
-    for (const effect of turn.effects) perform(effect, this.#ports, this.#conninfoOf);
-    this.#ports.pools.expectResume?.(this.#requestForThisNode());
-    this.#cancelWake();
-    if (Number.isFinite(turn.wakeAt)) this.#cancelWake = clock.wakeAt(turn.wakeAt, this.#onWake);
-    this.#turns += 1;
-    this.#onTurn();
   }
 
   #requestForThisNode(): number | null {
@@ -368,6 +378,15 @@ export class Worker {
 
   isAtRest(): boolean {
     return isAtRest(this.#keeper);
+  }
+
+  /** When a server last showed a change. Infinity unless the worker rests, because only glances tell. */
+  changedAt(): number {
+    return this.isAtRest() ? this.#keeper.changedAt : Number.POSITIVE_INFINITY;
+  }
+
+  isStill(): boolean {
+    return isStill(this.#keeper);
   }
 
   isDrill(): boolean {

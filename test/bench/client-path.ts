@@ -1,11 +1,12 @@
 /** Benchmark case `path`: what an HAProxy and a PgBouncer for each of three nodes cost, against a client without them. */
+
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestCluster } from '../../src/testbed/cluster.js';
+import { freePort } from '../../src/testbed/free-port.js';
 import { until } from '../../src/testbed/until.js';
 import { auditRows, writesTable } from '../../src/testbed/writer.js';
 import { ConfiguredProxy } from '../support/configured-proxy.js';
-import { startListeners } from '../support/haproxy.js';
 import type { Address } from '../support/http-client.js';
 import { PooledWriter } from '../support/pgbouncer.js';
 import { type Figure, median, merged, type Ratio, type Results } from './figure.js';
@@ -44,7 +45,11 @@ export async function measureClientPath(site: Site, runs: number): Promise<Resul
 
 export async function startProxies(cluster: TestCluster, proxies: readonly ConfiguredProxy[]): Promise<void> {
   const { server } = cluster.node('n1');
-  await startListeners(cluster);
+  // `changeSettings` would replace the times of `init` by the testbed's.
+  for (const node of cluster.nodes)
+    await node.server.query(
+      `alter system set pg_keeper.http_listen = '${server.host}:${await freePort(server.host)}'`,
+    );
   await server.query(`create role app login password 'app'`);
   await server.query(`grant create on schema public to app; grant insert on ${writesTable} to app`);
   for (const node of cluster.nodes) {

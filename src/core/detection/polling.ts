@@ -3,7 +3,7 @@
 import { isNameTakenByMaster } from '../history/same-voter.js';
 import { noticePollAt } from '../lease/notice.js';
 import { heartbeatMs, masterLink, observe, ownLink } from '../links/links.js';
-import { isAtRest, sendRestingHeartbeat } from '../links/rest.js';
+import { isAtRest } from '../links/rest.js';
 import { due, type Turn } from '../links/turn.js';
 import type { Keeper, Link } from '../model/state.js';
 
@@ -35,8 +35,7 @@ export function watchVotersSlowly(k: Keeper, turn: Turn): void {
 }
 
 function watchVoter(k: Keeper, turn: Turn, link: Link, everyMs: number): void {
-  if (isAtRest(k)) sendRestingHeartbeat(k, turn, link);
-  else observe(k, turn, link, everyMs);
+  if (!isAtRest(k)) observe(k, turn, link, everyMs);
   const soonerAt = noticePollAt(k, link);
   if (soonerAt !== null && due(k, turn, soonerAt)) observe(k, turn, link, 0);
 }

@@ -106,6 +106,7 @@ export function hasLease(k: Keeper): boolean {
  */
 export function expireVotes(k: Keeper): void {
   k.fencingWindow = null;
+  k.disturbedAt = k.now;
   for (const link of k.links.values()) {
     if (link.vote !== null) link.vote.renewedAt = Number.NEGATIVE_INFINITY;
     if (link.busy !== null) link.busy = { ...link.busy, sentAt: Number.NEGATIVE_INFINITY };

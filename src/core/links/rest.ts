@@ -1,12 +1,13 @@
 /**
  * A worker rests after T in which the permit was ready, every server answered in time and every standby streamed.
- * It keeps every heartbeat, so silence counts as always. But most heartbeats are then a trivial statement in place of a poll.
+ * Silence then counts as always, but it costs less to notice: most heartbeats are trivial, polls are glances, and
+ * an answer without news needs no decisions.
  */
 import type { KeeperEvent } from '../model/events.js';
 import { openRequest, pauseOf } from '../model/plan.js';
-import type { Keeper, Link } from '../model/state.js';
+import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, pollTimeoutMs } from '../model/types.js';
-import { heartbeatMs, masterLink, observe, seenSince } from './links.js';
+import { heartbeatMs, linkOf, masterLink, observe, seenSince } from './links.js';
 import { isStarved } from './starvation.js';
 import { alignedMs, due, send, type Turn } from './turn.js';
 
@@ -17,9 +18,23 @@ export function isAtRest(k: Keeper): boolean {
   return k.now - k.disturbedAt >= failoverTimeMs(k.settings);
 }
 
+/** At rest, and for T no server has written WAL, reloaded its files, or had a command at work. */
+export function isStill(k: Keeper): boolean {
+  return isAtRest(k) && k.now - k.changedAt >= failoverTimeMs(k.settings);
+}
+
+/** How often a master polls the local server, and so how soon it notices a lost or returned standby. */
+export function streamPollMs({ settings }: Keeper): number {
+  return Math.min(1000, settings.keepaliveTimeMs / 2);
+}
+
 /** Call it before the decisions of each step, so that the event that ends a rest is followed by polls at once. */
-export function trackRest(k: Keeper, event: KeeperEvent): void {
+export function trackRest(k: Keeper, turn: Turn, event: KeeperEvent, arrived: Arrived | null): void {
   if (!isRoutine(event) || !isQuiet(k)) k.disturbedAt = k.now;
+  if (arrived?.command.kind !== 'observe' || arrived.answer.kind !== 'renewed') return;
+  k.changedAt = k.now;
+  const link = linkOf(k, arrived.voter);
+  if (link !== undefined) observe(k, turn, link, 0);
 }
 
 function isRoutine(event: KeeperEvent): boolean {
@@ -63,10 +78,47 @@ function isLinkQuiet(k: Keeper, link: Link, isMaster: boolean): boolean {
   return observation.walReceiver?.status === 'streaming' && !observation.fenced;
 }
 
-/** The heartbeat of a worker at rest. All sessions have theirs at the same moment, which saves wake-ups. */
-export function sendRestingHeartbeat(k: Keeper, turn: Turn, link: Link): void {
-  const everyMs = heartbeatMs(k);
-  if (!due(k, turn, link.lastAlive + alignedMs(link.lastAlive, everyMs))) return;
-  if (k.now + everyMs - link.observedAt > maxAgeShare * failoverTimeMs(k.settings)) observe(k, turn, link, 0);
-  else send(k, turn, link, { kind: 'renew' });
+/**
+ * Sends the heartbeats that are due. All sessions have theirs at the same moment, which saves wake-ups. Nothing depends
+ * on the silence of one standby to another's worker, so that session only has the glances.
+ */
+export function sendRestingHeartbeats(k: Keeper, turn: Turn): void {
+  const [isMaster, master] = [k.role.kind === 'master', masterLink(k)];
+  for (const link of k.links.values()) {
+    const showsStreams = isMaster && link === k.own;
+    const [since, everyMs] = showsStreams
+      ? [link.observedAt, streamPollMs(k)]
+      : [link.lastAlive, heartbeatMs(k)];
+    if (!due(k, turn, since + alignedMs(since, everyMs))) continue;
+    if (showsStreams || k.now + everyMs - link.observedAt > maxAgeShare * failoverTimeMs(k.settings))
+      send(k, turn, link, { kind: 'observe', isGlance: true });
+    else if (isMaster || link === k.own || link === master)
+      send(k, turn, link, { kind: 'renew', isPing: link.vote === null });
+  }
+}
+
+/**
+ * Ends a step at rest early, and returns true, if it has nothing to decide. An answer without news only postpones
+ * deadlines, so those of the last decisions still hold. One that falls into a round of heartbeats waits a moment for the
+ * last answer, so that each round takes one decision at most.
+ */
+export function skipsDecisions(k: Keeper, turn: Turn, event: KeeperEvent, arrived: Arrived | null): boolean {
+  const roundMs = streamPollMs(k) / 10;
+  if (!isAtRest(k) || k.now >= k.decideAt + roundMs || turn.effects.length > 0 || hasNews(event, arrived))
+    return false;
+  sendRestingHeartbeats(k, turn);
+  let sentAt = Number.POSITIVE_INFINITY;
+  for (const { busy } of k.links.values()) sentAt = Math.min(sentAt, busy?.sentAt ?? sentAt);
+  const decideAt = Number.isFinite(sentAt) ? Math.min(sentAt, k.decideAt) + roundMs : k.decideAt;
+  // An adapter that asks for a turn needs its orders.
+  const isAsked = event.kind === 'wake' && turn.effects.length === 0;
+  if (!isAsked && !due(k, turn, decideAt)) return true;
+  turn.wakeAt = Number.POSITIVE_INFINITY;
+  return false;
+}
+
+function hasNews({ kind }: KeeperEvent, arrived: Arrived | null): boolean {
+  if (arrived === null) return kind !== 'wake' && kind !== 'own-probe';
+  const { command, answer } = arrived;
+  return answer.kind === 'observed' ? answer.isRepeated !== true : command.kind !== 'renew';
 }

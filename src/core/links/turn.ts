@@ -13,6 +13,8 @@ export interface Turn {
   readonly reasons: ReasonRecord[];
   /** Monotonic time of the next wake-up; Infinity = none requested. */
   wakeAt: number;
+  /** The step has only continued the heartbeats of a rest, and has decided nothing. */
+  isHeartbeat?: true;
 }
 
 export function newTurn(): Turn {

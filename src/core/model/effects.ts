@@ -14,8 +14,10 @@ export type Awaited =
 
 /** A command on the session to one voter. One runs at a time. Each is answered, or the session ends. */
 export type Command =
-  | { readonly kind: 'observe'; readonly wait?: Awaited }
-  | { readonly kind: 'renew' }
+  /** `isGlance`: repeats the last poll if the server shows that nothing has changed, and otherwise answers 'renewed'. */
+  | { readonly kind: 'observe'; readonly wait?: Awaited; readonly isGlance?: true }
+  /** `isPing`: the session holds no vote, so any answer will do. */
+  | { readonly kind: 'renew'; readonly isPing?: boolean }
   /**
    * `nodes`: whose resignations to report. `waitMs`: how long the server may wait for the vote to become free.
    * Getting the vote drops this worker's own resignation.

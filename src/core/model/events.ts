@@ -7,7 +7,7 @@ import type { CutOffTarget, LinkFailure, Observation, Registry, WalVerdict } fro
 
 /** The result of a command on a voter's session. */
 export type Answer =
-  | { readonly kind: 'observed'; readonly observation: Observation }
+  | { readonly kind: 'observed'; readonly observation: Observation; readonly isRepeated?: true }
   | { readonly kind: 'renewed' }
   | {
       readonly kind: 'vote';

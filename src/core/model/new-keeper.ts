@@ -112,6 +112,8 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     failoverRequestAskedAt: Number.NEGATIVE_INFINITY,
     awakeSince: now,
     disturbedAt: now,
+    changedAt: now,
+    decideAt: now,
     isLossOutdated: false,
     walProgress: null,
     renewals: { majorityAt: null, reportedAt: now, comfortableMs: 0 },

@@ -417,6 +417,10 @@ export interface Keeper {
   readonly renewals: { majorityAt: number | null; reportedAt: number; comfortableMs: number };
   /** The last step that was no reason to rest (links/rest.ts). */
   disturbedAt: number;
+  /** When a glance last showed a change on any server (links/rest.ts). */
+  changedAt: number;
+  /** The earliest deadline of the last decisions. */
+  decideAt: number;
   /** When the next step is due, and the recent delays of steps (links/starvation.ts). */
   readonly delays: { wakeAt: number; lastAt: number; sumMs: number };
   /** The faults that this master was seen without in that epoch. They outlast a new session on its server. */

@@ -180,6 +180,8 @@ export const fencedStates: readonly string[] = ['fenced', 'rejoining'];
 
 export interface WorkerTrace {
   readonly name: string;
+  /** Of its session. */
+  readonly pid?: number;
   readonly silentMs: number;
   /** The worker shows one of the `fencedStates`. A witness does not report this. */
   readonly fenced: boolean;

@@ -34,7 +34,7 @@ import {
   votersOf,
 } from '../links/links.js';
 import { trustsLocalClusterState } from '../links/local-cluster-state.js';
-import { isAtRest, sendRestingHeartbeat } from '../links/rest.js';
+import { isAtRest, streamPollMs } from '../links/rest.js';
 import { isStarvedMaster } from '../links/starvation.js';
 import { alignedMs, due, note, send, type Turn, wake } from '../links/turn.js';
 import type { KeeperEvent } from '../model/events.js';
@@ -71,13 +71,12 @@ import { decideHandover, ingestHandover } from '../switchover/switchover.js';
 import { reconcileStandby } from './reconcile-standbys.js';
 import { decideSpared, endSparing } from './spared-master.js';
 
-/** How often the master polls the local server, and so how soon it notices a lost or returned standby. */
 function ownPollMs(k: Keeper, m: Master): number {
   // A new master resumes the pools only after its first poll, and their clients wait.
   if (namesPools(k) && openRequest(k.registry) !== null && !seenSince(ownLink(k), m.since)) return 0;
   // A standby that no poll has shown for T would leave the synchronous set.
   if (isStarvedMaster(k)) return failoverTimeMs(k.settings) / 3;
-  return Math.min(1000, k.settings.keepaliveTimeMs / 2);
+  return streamPollMs(k);
 }
 
 export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
@@ -116,9 +115,7 @@ export function decideMaster(k: Keeper, turn: Turn, m: Master): void {
     const isNew = isNewlyHeld(link);
     // Skip every voter with a higher ballot, because re-pointing it would overwrite that ballot.
     const isInDoubt = leftOver === null && link.observation !== null && isOutvoted(k, link.observation);
-    // The local poll shows the streams, so it never rests: no standby leaves R sooner or later for that.
-    if (link !== own && !isNew && isAtRest(k)) sendRestingHeartbeat(k, turn, link);
-    else
+    if (isNew || !isAtRest(k))
       observe(
         k,
         turn,

@@ -33,6 +33,8 @@ import type { FindingWatch } from './findings/finding-watch.js';
 
 const timeoutMs = 3000;
 const copyEveryMs = 4000;
+/** A new fault comes with an event, which is a change. Only the texts of a diagnosis age without one. */
+const stillCopyEveryMs = 12_000;
 /** A failover takes less. Until then, a standby's polls would only slow it down. */
 const waitForMasterMs = 3000;
 const newMasterPauseMs = 500;
@@ -67,7 +69,7 @@ export class DiagnosisPublisher {
   readonly #session = new KeptSession('pgkeeper diagnosis');
   #polled: { readonly digest: ClusterDigest; readonly at: number; readonly againMs: number } | null = null;
   #copied = { members: '', text: '', at: 0, changedAt: 0 };
-  #events = { lastId: '0', isNew: false, readAt: 0 };
+  #events = { lastId: '0', isNew: false, askedAt: 0, readAt: 0 };
   #uncopiedSince: number | null = null;
   #masterSince: number | null = null;
   #isOutdated = false;
@@ -123,7 +125,8 @@ export class DiagnosisPublisher {
       performance.now(),
     ];
     const changedAt = members === last.members ? last.changedAt : at;
-    if (at - changedAt > copyEveryMs && at - last.at < copyEveryMs) return true;
+    if (at - changedAt > copyEveryMs && at - last.at < (worker.isStill() ? stillCopyEveryMs : copyEveryMs))
+      return true;
     if (conninfo === null) return false;
     const diagnosis = await sessionOnMaster
       .use((session) => session.run(conninfo, timeoutMs, (client) => readDiagnosis(client, timeoutMs)))
@@ -186,14 +189,16 @@ export class DiagnosisPublisher {
   async #hasNewReport(): Promise<boolean> {
     const { worker, settings } = this.#options;
     const events = this.#events;
-    if (events.isNew || !worker.isMaster() || performance.now() < events.readAt) return events.isNew;
+    const askedAt = performance.now();
+    if (events.isNew || !worker.isMaster() || askedAt < events.readAt || events.askedAt > worker.changedAt())
+      return events.isNew;
     const found = await this.#session
       .run(settings().ownConninfo, timeoutMs, (client) =>
         queryWithTimeout(client, newEventsSql, [events.lastId, reportCodes], timeoutMs),
       )
       .catch(() => null);
     const readAt = performance.now() + (found === null ? pollAfterMs.healthy : copyEveryMs);
-    this.#events = { ...events, ...found?.rows[0], readAt };
+    this.#events = { ...events, ...found?.rows[0], askedAt, readAt };
     return this.#events.isNew;
   }
 

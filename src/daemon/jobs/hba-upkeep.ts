@@ -74,6 +74,10 @@ export class HbaUpkeep {
     return this.#hasTable;
   }
 
+  get retryAt(): number {
+    return this.#retryAt;
+  }
+
   recheck(): void {
     this.#isRecheckDue = true;
   }

@@ -2,13 +2,15 @@
  * Keeps the cluster's HTTP token in the data directory. The master makes it, and the other nodes copy the master's.
  * That also happens while the listener asks for no token, so that scrapers can get it before they need it.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { newToken, parseToken, tokenFileName } from '../../http/token.js';
 import type { Next } from '../../jobs/scheduler.js';
+import type { SharedSession } from '../../jobs/shared-session.js';
 import type { Situation } from '../../jobs/situation.js';
 import type { Logger } from '../../logging.js';
-import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
+import { queryWithTimeout } from '../../postgres/client/connect.js';
 import { hasCode } from '../../process/files/access.js';
 import { replaceFileAsync } from '../../process/files/durable-async.js';
 import type { Settings } from '../../settings/settings.js';
@@ -22,6 +24,7 @@ export interface HttpTokenOptions {
   readonly situation: () => Situation;
   readonly logger: Logger;
   readonly masterConninfo: () => string | null;
+  readonly sessionOnMaster: SharedSession;
   readonly onHttpToken: () => void;
 }
 
@@ -57,7 +60,7 @@ export class HttpToken {
 
   /** Null while the master has none, or does not answer. */
   async #wanted(own: string | null): Promise<string | null> {
-    const { settings, situation, logger, masterConninfo } = this.#options;
+    const { settings, situation, logger, masterConninfo, sessionOnMaster } = this.#options;
     const source = settings().httpTokenSource;
     if (source !== '') {
       const given = parseToken(await readFile(source, 'utf8'));
@@ -67,7 +70,7 @@ export class HttpToken {
     if (situation().isMaster) return own ?? newToken();
     const master = masterConninfo();
     if (master === null) return null;
-    return tokenOn(master).catch((error: unknown) => {
+    return tokenOn(master, sessionOnMaster).catch((error: unknown) => {
       logger.debug(`cannot read the master's HTTP token: ${maskedMessageOf(error)}`);
       return null;
     });
@@ -79,12 +82,10 @@ function nullIfMissing(error: unknown): null {
   throw error;
 }
 
-function tokenOn(conninfo: string): Promise<string | null> {
+async function tokenOn(conninfo: string, shared: SharedSession): Promise<string | null> {
   const sql = `select pg_read_binary_file('${tokenFileName}', 0, 8192, true) as bytes`;
-  return withClient(
-    conninfo,
-    { applicationName: 'pgkeeper token', connectTimeoutMs: timeoutMs },
-    async (client) =>
-      parseToken((await queryWithTimeout(client, sql, [], timeoutMs)).rows[0]?.bytes?.toString() ?? null),
+  const { rows } = await shared.use((session) =>
+    session.run(conninfo, timeoutMs, (client) => queryWithTimeout(client, sql, [], timeoutMs)),
   );
+  return parseToken(rows[0]?.bytes?.toString() ?? null);
 }

@@ -49,6 +49,7 @@ import { HbaUpkeep } from './hba-upkeep.js';
 
 /** How soon a change that failed is tried again, and how soon missing tables are looked for again. */
 const retryMs = 10_000;
+const failingEveryMs = 1000;
 
 export interface SettingsUpkeepOptions extends CertificateOptions {
   readonly settings: () => Settings;
@@ -119,7 +120,9 @@ export class SettingsUpkeep {
     await this.#hba.follow(client, stored).catch(failed('hba'));
     await this.#addKeepalives(client, stored.loadedAt);
     await this.#renewCertificate(client, stored.rows);
-    return this.#hasChanged ? 'busy' : 'idle';
+    if (this.#hasChanged) return 'busy';
+    // The cause of a failure may pass without any change on a server.
+    return Math.min(this.#retryAt, this.#hba.retryAt) < Number.POSITIVE_INFINITY ? failingEveryMs : 'idle';
   }
 
   /** Its reload, too, must not come between the steps of a change. */

@@ -2,6 +2,7 @@
  * Keeps the worker's slots from filling the disk of pg_wal. While the room is short, it advances the slots at
  * once, gives up those that core/replication/wal-space.ts names, and runs the checkpoints that remove their WAL.
  */
+
 import { join } from 'node:path';
 import type pg from 'pg';
 import type { Lsn } from '../../core/formats/lsn.js';
@@ -27,6 +28,7 @@ import { publishFreeSpace, spaceSession, type WalSpace } from '../../postgres/re
 import type { SeenSlots, SlotMemoryStore } from '../../postgres/upkeep/slots.js';
 import { giveUpSlot, pollWal, type WalPoll } from '../../postgres/upkeep/wal-space.js';
 import { freeBytes } from '../../process/disk/free-space.js';
+import { untilTickMs } from '../../process/tick.js';
 import type { Settings } from '../../settings/settings.js';
 import { formatBytes } from '../../text/bytes.js';
 import { messageOf } from '../../text/error-text.js';
@@ -35,6 +37,9 @@ import type { LogicalUpkeep } from './logical-upkeep.js';
 
 const timeoutMs = 3000;
 const checkpointTimeoutMs = 600_000;
+/** The free space is read before a writer of this speed could have used up what is spare. */
+const maxBytesPerSecond = 2 ** 31;
+const maxPauseSeconds = 4;
 /** A lack of room that the worker cannot cure is reported again after this time. */
 const remindMs = 3_600_000;
 
@@ -104,7 +109,9 @@ export class SpaceWatch {
         (client) => this.#tend(client, free, rate).catch((error) => this.#fail(error)),
         mayRun,
       );
-    return isLow && !this.#hasObstacle ? 'busy' : 'idle';
+    if (isLow || this.#isShort || free === null) return isLow && !this.#hasObstacle ? 'busy' : 'idle';
+    const seconds = Math.min(maxPauseSeconds, Math.floor((free - ampleBytes(rate)) / maxBytesPerSecond));
+    return seconds > 1 ? untilTickMs(1000 * seconds) : 'idle';
   }
 
   #rateAt(free: number): number {

@@ -22,14 +22,18 @@ export class WorkerMetrics {
     registers: [],
   });
 
+  #isSampling = false;
+
   constructor(tally: DecisionTally) {
     this.#tally = tally;
     for (const kind of ['failover', 'switchover']) this.#takeovers.zero({ kind });
-    this.#sampleLoop();
   }
 
   addTo(scrape: Scrape): void {
     const tally = this.#tally;
+    // The samples wake the worker five times as often as its heartbeats, so they begin with their first reader.
+    if (!this.#isSampling) this.#sampleLoop();
+    this.#isSampling = true;
     scrape.gauge('worker_start_time_seconds', 'When the worker started.', performance.timeOrigin / 1000);
     scrape.gauge('worker_resident_memory_bytes', 'Resident memory of the worker.', process.memoryUsage.rss());
     // Every code starts at 0. Prometheus cannot see an increase in a series that starts at 1.

@@ -3,6 +3,7 @@
  * a standby checks the server's role again just before it acts. An error that is thrown here ends the
  * session (voter-sessions.ts).
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { changeTimeoutMs } from '../../core/links/turn.js';
 import type { Command } from '../../core/model/effects.js';
@@ -10,6 +11,7 @@ import type { Answer } from '../../core/model/events.js';
 import { holdNames } from '../../core/model/types.js';
 import { sqlStateOf } from '../client/failure.js';
 import { endSessions } from './end-sessions.js';
+import { glance } from './glance.js';
 import { proveHold } from './hold-proof.js';
 import { unlessLockTableIsFull } from './lock-table.js';
 import { shortRetryInterval } from './observation.js';
@@ -19,7 +21,7 @@ import { observe, observeWitness } from './poll.js';
 import { findWal, readDesiredSync, readFailoverRequest } from './questions.js';
 import { writeFlags, writeReport, writeSync, writeVoters } from './registry-writes.js';
 import { CommandError, noRight, recoveryEnded, type SessionContext } from './session-context.js';
-import { release, renew, tryVote } from './votes.js';
+import { ping, release, renew, tryVote } from './votes.js';
 import { observeAfter } from './waiting.js';
 import { keepOnWitness } from './witness.js';
 import { writeEpoch } from './write-epoch.js';
@@ -33,11 +35,13 @@ export async function runCommand(
 ): Promise<Answer> {
   switch (command.kind) {
     case 'observe':
+      if (command.isGlance && session.witness === null)
+        return unlessLockTableIsFull(session, () => glance(session));
       return unlessLockTableIsFull(session, () =>
         command.wait === undefined ? observe(session) : observeAfter(session, command.wait),
       );
     case 'renew':
-      return renew(session);
+      return command.isPing ? ping(session) : renew(session);
     case 'try-vote':
       return tryVote(session, command);
     case 'release':

@@ -48,7 +48,7 @@ export const workersSql = (
   isOfRoleSql = isWorkerSql,
 ): string => `(select json_agg(json_build_object(
     'name', w.name || case when octet_length(a.application_name) = 63 then '${cutMark}' else '' end,
-    'silentMs', extract(epoch from clock_timestamp() - coalesce(a.state_change,
+    'pid', a.pid, 'silentMs', extract(epoch from clock_timestamp() - coalesce(a.state_change,
       case when a.pid in (select l.pid from pg_locks l where l.locktype = 'advisory' and l.objsubid = 1) then clock_timestamp() end, a.backend_start)) * 1000,
     'rejoining', starts_with(a.application_name, 'pgk rejoining '),
     'fenced', a.application_name ~ '^pgk (${fencedStates.join('|')}) '))
@@ -66,8 +66,11 @@ const isPausedSql = `exists (select from pgkeeper.cluster_state c where c.nodes 
  * Keeps worker_grace from running in a pause, and while this worker could not take over. The gate counts a poll when it
  * reads gate_state, so this comes first.
  */
-const noSuccessorSql = (withRegistry: boolean): string => `case when not r.recovering
-  and (not $3::boolean${withRegistry ? ` or ${isPausedSql}` : ''}) then set_config('pg_keeper.poll_in_pause', 'on', true) end`;
+export const noSuccessorSql = (
+  withRegistry: boolean,
+  couldTakeOver = '$3',
+): string => `case when not r.recovering
+  and (not ${couldTakeOver}::boolean${withRegistry ? ` or ${isPausedSql}` : ''}) then set_config('pg_keeper.poll_in_pause', 'on', true) end`;
 
 /** What a receiver waits for before its login. The lookup of a name has no wait event. */
 const receiverAwaitsSql = `(select case when wait_event is null then 'lookup' when wait_event ilike '%connect' then 'login' end

@@ -11,6 +11,7 @@ import {
   CommandError,
   lockTimeout,
   noRight,
+  queryCanceled,
   recoveryConflict,
   recoveryEnded,
   type SessionContext,
@@ -32,9 +33,15 @@ export const keepsReadersOut = `l.mode = 'AccessExclusiveLock' and l.relation = 
   and l.database = (select oid from pg_database where datname = current_database())`;
 
 const undefinedTable = '42P01';
-const queryCanceled = '57014';
 
 export async function observe(session: SessionContext): Promise<Answer> {
+  const answer = await poll(session);
+  if (session.glanced !== undefined && answer.kind === 'observed')
+    session.glanced.poll = { observation: answer.observation, doneAt: performance.now() };
+  return answer;
+}
+
+async function poll(session: SessionContext): Promise<Answer> {
   const { client, witness } = session;
   if (witness !== null) return observeWitness(session, witness);
   const schema = session.schemaKnown ? 'there' : await findSchema(client);

@@ -53,15 +53,16 @@ export async function findWal(session: SessionContext, from: Lsn): Promise<Answe
  */
 export async function readDesiredSync(session: SessionContext): Promise<Answer> {
   const stored = session.storedSync?.();
-  const { rows } = await session.client.query<Omit<Extract<Answer, { kind: 'desired-sync' }>, 'kind'>>(
-    `with f as materialized (select * from pg_file_settings)
+  const { rows } = await session.client.query<Omit<Extract<Answer, { kind: 'desired-sync' }>, 'kind'>>({
+    name: 'desired_sync',
+    text: `with f as materialized (select * from pg_file_settings)
     select case when $1::text is null
           or exists (select from f where ${isConfiguredStandbyNamesSql} and setting = $1)
         then (${configuredStandbyNamesSql('f')}) else $1 end as file,
       exists (select from f where applied) or not exists (select from f) as readable,
       current_setting('synchronous_standby_names') as effective, ${areStandbyNamesUnsetSql} as "isUnset"`,
-    [stored?.names ?? null],
-  );
+    values: [stored?.names ?? null],
+  });
   const { file: listed = null, readable = true, effective = '', isUnset = false } = rows[0] ?? {};
   const file = stored === undefined || !readable ? listed : stored.orLostList(listed);
   return { kind: 'desired-sync', file, readable, effective, isUnset, storedVersion: stored?.version ?? '' };

@@ -11,6 +11,8 @@ export const noRight = '42501';
 export const lockTimeout = '55P03';
 /** The statement conflicted with replay on a standby. The conflict ends with it, and the session keeps its vote. */
 export const recoveryConflict = '40001';
+/** Raised by statement_timeout, as after a stall of the server. */
+export const queryCanceled = '57014';
 /** Raised by pg_is_wal_replay_paused() on a server that has left recovery. */
 export const recoveryEnded = '55000';
 
@@ -51,6 +53,8 @@ export interface SessionContext {
   /** The cluster state that was last read from this server. It outlives the session. */
   readonly memory: { registry: Registry | null };
   backendPid: number | null;
+  /** The mark of the last glance, and the newest poll since that mark was first seen (glance.ts). */
+  glanced?: { readonly mark: string; poll?: { readonly observation: Observation; readonly doneAt: number } };
   /** Since when the vote has been refused, by the monotonic clock, without a look for applications on its lock. */
   refusedSince?: number | undefined;
   /** The node to which this session has given notice. */

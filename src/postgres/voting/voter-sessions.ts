@@ -292,11 +292,11 @@ async function runHeeding(
   noticeCheck: NoticeCheck,
 ): Promise<Outcome> {
   if (noticeCheck === 'no') return { answer: await runCommand(session, command, timeoutMs) };
-  const [isFound, answer] = await awaitPipeline([
-    hasNotice(session),
-    // The check also renews the vote, so a renewal needs no other statement.
-    command.kind === 'renew' ? ({ kind: 'renewed' } as const) : runCommand(session, command, timeoutMs),
-  ]);
+  // The check also renews the vote, so a renewal needs no other statement.
+  const [isFound, answer] =
+    command.kind === 'renew'
+      ? [await hasNotice(session), { kind: 'renewed' } as const]
+      : await awaitPipeline([hasNotice(session), runCommand(session, command, timeoutMs)]);
   if (answer.kind === 'vote' && !answer.granted) return { answer };
   return { answer, underNotice: isFound && (noticeCheck === 'ask' || !(await endNotices(session))) };
 }

@@ -1,5 +1,7 @@
 /** Takes, renews and releases a server's vote, and checks that the session still has the same backend. */
+
 import { createHash } from 'node:crypto';
+import { memoize } from '../../core/formats/memoize.js';
 import type { Command } from '../../core/model/effects.js';
 import type { Answer } from '../../core/model/events.js';
 import { fileSettingNameSql } from '../client/file-settings.js';
@@ -20,6 +22,12 @@ export function checkPid(session: SessionContext, pid: number): void {
 export async function renew(session: SessionContext): Promise<Answer> {
   const { rows } = await session.client.query<{ pid: number }>('select pg_backend_pid() as pid');
   checkPid(session, rows[0]?.pid ?? -1);
+  return { kind: 'renewed' };
+}
+
+/** The backend answers an empty query, and runs no statement. It cannot show a pooler, so it renews no vote. */
+export async function ping({ client }: SessionContext): Promise<Answer> {
+  await client.query('');
   return { kind: 'renewed' };
 }
 
@@ -115,11 +123,13 @@ export function signalLockKeys(
   signal: 'resigned' | 'notice',
   node: string,
 ): [number, number] {
-  const hash = createHash('sha256')
-    .update(`pgkeeper ${signal} ${witness?.systemIdentifier ?? ''} ${node}`)
-    .digest();
-  return [hash.readUInt32BE(0) >>> 1, hash.readUInt32BE(4) >>> 1];
+  return [...keysOf(`pgkeeper ${signal} ${witness?.systemIdentifier ?? ''} ${node}`)];
 }
+
+const keysOf = memoize((text): readonly [number, number] => {
+  const hash = createHash('sha256').update(text).digest();
+  return [hash.readUInt32BE(0) >>> 1, hash.readUInt32BE(4) >>> 1];
+});
 
 const takeBackSql = 'select pg_advisory_unlock_shared($1::int, $2::int)';
 

@@ -20,7 +20,7 @@ export interface DiskProbeOptions {
   readonly failoverMs: () => number;
   /** False while the server is down: its directory may then be rewound, replaced or unmounted. */
   readonly mayWrite: () => boolean;
-  /** Only one round in T is made, as by a starved worker and by a standby at rest. */
+  /** Only one round in T is made, as by a starved worker, a standby at rest and a master that writes nothing. */
   readonly isRare?: () => boolean;
   readonly emit: Emit;
   readonly warn: (message: string) => void;
@@ -53,6 +53,7 @@ export class DiskProbe {
   #segmentBytes: number | null = null;
   #timer: NodeJS.Timeout | null = null;
   #isChecking = false;
+  #isRare = false;
   #stopped = false;
 
   constructor(options: DiskProbeOptions) {
@@ -62,9 +63,8 @@ export class DiskProbe {
   /** Runs a round now, and from then on regularly. */
   check(): void {
     if (this.#stopped) return;
-    if (this.#timer !== null) clearTimeout(this.#timer);
-    const rounds = this.#options.isRare?.() === true ? 1 : roundsInT;
-    this.#timer = setTimeout(() => this.check(), untilTickMs(this.#options.failoverMs() / rounds)).unref();
+    this.#isRare = this.#options.isRare?.() === true;
+    this.#schedule();
     // One round at a time, so a mount that does not answer occupies one thread of libuv's pool at most.
     if (this.#isChecking) return;
     this.#isChecking = true;
@@ -72,6 +72,19 @@ export class DiskProbe {
       this.#isChecking = false;
       this.#publish();
     });
+  }
+
+  /** Ends the long pause between two rare rounds as soon as its reason has ended. */
+  review(): void {
+    if (!this.#isRare || this.#options.isRare?.() === true || this.#stopped) return;
+    this.#isRare = false;
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    const everyMs = this.#options.failoverMs() / (this.#isRare ? 1 : roundsInT);
+    this.#timer = setTimeout(() => this.check(), untilTickMs(everyMs)).unref();
   }
 
   stop(): void {

@@ -341,7 +341,11 @@ ${eachReader(({ label, asking }) => `server ${label} ${asking} inter ${checkMs}m
 # Up while a standby has lost its master. The sessions on it then end, because they would read old rows.
 backend cut-off
     no log
-    option httpchk HEAD /cut-off
+    timeout check 10s
+    srvtcpka-idle 1s
+    srvtcpka-cnt 1
+    option httpchk HEAD /cut-off?wait=5000
+    http-check send-state
     http-check expect status 200
 ${eachReader(({ label, asking }) => `server ${label} ${asking} inter 1s`)}
     server wait 127.0.0.1:1 backup

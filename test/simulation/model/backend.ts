@@ -2,6 +2,7 @@
  * Runs a worker's commands on a modelled server, statement by statement, as src/postgres does. `yield null`
  * ends a statement, and the next one arrives over the network. `yield ms` waits inside a statement.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { changeTimeoutMs } from '../../../src/core/links/turn.js';
 import type { Awaited, Command, SyncState } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
@@ -33,8 +34,26 @@ const done: Answer = { kind: 'done' };
 export function answerAtOnce(session: Session, command: Command, host: Host): Answer | null {
   if (command.kind === 'renew') return { kind: 'renewed' };
   if (command.kind === 'observe' && command.wait === undefined && !meetsLock(session, host))
-    return { kind: 'observed', observation: pollServer(session) };
+    return command.isGlance ? glance(session) : { kind: 'observed', observation: pollServer(session) };
   return null;
+}
+
+/** What the last glance of each session showed, without the ages. */
+const marks = new WeakMap<Session, unknown>();
+
+function glance(session: Session): Answer {
+  const observation = pollServer(session);
+  if (session.server.kind !== 'node') return { kind: 'observed', observation };
+  const { workers, walReceiver } = observation;
+  const mark = {
+    ...observation,
+    birthAgeMs: 0,
+    workers: workers.map((one) => ({ ...one, silentMs: 0 })),
+    walReceiver: walReceiver && { ...walReceiver, lastMessageAgeMs: 0 },
+  };
+  const isSame = isDeepStrictEqual(marks.get(session), mark);
+  marks.set(session, mark);
+  return isSame ? { kind: 'observed', observation, isRepeated: true } : { kind: 'renewed' };
 }
 
 export function* runCommand(session: Session, command: Command, context: BackendContext): Steps {

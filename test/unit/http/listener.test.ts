@@ -77,7 +77,7 @@ test('malformed and huge requests are refused, and the listener goes on', async 
     assert.equal((await exchange(address, bytes)).status, 400, bytes);
   const huge = requestText('/open', 'GET', `X: ${'a'.repeat(limits.headBytes)}`);
   assert.equal((await exchange(address, huge)).status, 431);
-  assert.equal((await exchange(address, 'CONNECT test:1 HTTP/1.1\r\n\r\n')).status, 0);
+  assert.equal((await exchange(address, 'CONNECT test:1 HTTP/1.1\r\n\r\n')).status, 405);
   assert.equal((await get(address, '/%')).status, 404);
   assert.equal((await get(address, '/open')).body, '1 true\n');
   assert.deepEqual(seen.errors, []);

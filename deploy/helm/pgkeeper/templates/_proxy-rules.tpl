@@ -101,7 +101,11 @@ backend replica
 # Up while a standby has lost its master. The sessions on it then end, because they would read old rows.
 backend cut-off
     no log
-    option httpchk HEAD /cut-off
+    timeout check 10s
+    srvtcpka-idle 1s
+    srvtcpka-cnt 1
+    option httpchk HEAD /cut-off?wait=5000
+    http-check send-state
     http-check expect status 200
 {{- range $i, $_ := $nodes }}
     server {{ . }} {{ get $addresses . }}:8008 check inter 1s

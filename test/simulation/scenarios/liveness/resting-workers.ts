@@ -40,7 +40,7 @@ export const restingWorkers: readonly Scenario[] = [
       rule: 'the heartbeats go on at rest',
       replacements: one(
         'core/links/rest.js',
-        'alignedMs(link.lastAlive, everyMs)',
+        'alignedMs(since, everyMs)',
         '0.4 * failoverTimeMs(k.settings)',
       ),
       shows: /master-suspected/,
