@@ -173,6 +173,7 @@ function servesReads(k: Keeper, local: Observation): boolean {
   return role.kind === 'standby' || (role.kind === 'electing' && !mayHaveLeftRecovery(role));
 }
 
+/** Each role check asks for a view. */
 const parseWish = memoize(parseStandbyNames);
 
 function syncMethod(k: Keeper): NodeView['sync'] {
@@ -205,13 +206,6 @@ function lagBytes(k: Keeper, local: Observation): number | null {
   return Math.max(0, Number(master.observation.received - replayed));
 }
 
-/** Each role check asks for a view. An observation is immutable. */
-const serverViews = new WeakMap<Observation, ServerView>();
-
-function withoutSecrets(observation: Observation): ServerView {
-  const known = serverViews.get(observation);
-  if (known !== undefined) return known;
-  const { primaryConninfo: _, registry: __, ...rest } = observation;
-  serverViews.set(observation, rest);
+function withoutSecrets({ primaryConninfo: _, registry: __, ...rest }: Observation): ServerView {
   return rest;
 }

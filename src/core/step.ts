@@ -41,7 +41,7 @@ import {
 import { ingestLocalClusterState } from './links/local-cluster-state.js';
 import { isAtRest, sendRestingHeartbeats, skipsDecisions, trackRest } from './links/rest.js';
 import { postponesLogin, trackDelays } from './links/starvation.js';
-import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
+import { due, isIdle, newTurn, note, send, type Turn, wake } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
 import { isInMaintenance, isMasterLeaving } from './model/plan.js';
 import { isReplica } from './model/replicas.js';
@@ -81,6 +81,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   trackLateness(k);
   const turn = newTurn();
   const arrived = ingest(k, turn, event);
+  if (isAtRest(k)) watchRenewals(k, turn, event);
   trackRest(k, turn, event, arrived);
   if (skipsDecisions(k, turn, event, arrived)) turn.isHeartbeat = true;
   else decideAll(k, turn, event);
@@ -114,7 +115,9 @@ function decideAll(k: Keeper, turn: Turn, event: KeeperEvent): void {
   openLinks(k, turn);
   listen(k, turn);
   k.decideAt = turn.wakeAt;
-  if (rests) sendRestingHeartbeats(k, turn);
+  if (isAtRest(k)) sendRestingHeartbeats(k, turn);
+  // The roles have left out their polls.
+  else if (rests) wake(k, turn, k.now);
 }
 
 function ingest(k: Keeper, turn: Turn, event: KeeperEvent): Arrived | null {

@@ -21,7 +21,7 @@ function edit(from: string, to: string): void {
 
 test('a bundle that was edited does not run its old bytecode, even at the same length', () => {
   assert.equal(help().status, 0);
-  edit('done: 0,', 'done: 7,');
+  edit('{done:0,', '{done:7,');
   assert.equal(help().status, 7);
 });
 
@@ -45,6 +45,6 @@ test('every user can read the stored bytecode', () => {
 
 test('a command that never ends does not exit with 0', () => {
   copy.bring();
-  edit('await program2.parseAsync();', 'await new Promise(() => undefined);');
+  edit('program2.parseAsync()', 'new Promise(() => undefined)');
   assert.equal(help().status, 1);
 });
