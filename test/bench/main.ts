@@ -24,7 +24,13 @@ import { type Figure, figureTables, merged, type Results, ratioTable } from './f
 import { measureGate } from './gate.js';
 import { measureCommits, measureIdle } from './idle.js';
 import { measureLoads, measureMaxLoads } from './load.js';
-import { measureManyNodes, measureSlowLinks, measureThreeNodes, measureUnderPgbench } from './outages.js';
+import {
+  measureAfterRest,
+  measureManyNodes,
+  measureSlowLinks,
+  measureThreeNodes,
+  measureUnderPgbench,
+} from './outages.js';
 import { measureAtRest } from './peers/at-rest.js';
 import { Comparison } from './peers/comparison.js';
 import { measurePeers, peerParts } from './peers/schedule.js';
@@ -45,6 +51,7 @@ import { measureWarming } from './warm.js';
 /** By the name that --only takes. */
 const cases = {
   crash: { runs: 7, what: 'SIGKILL for the master, against a failover by hand' },
+  rested: { runs: 15, what: 'the same in a cluster from init whose workers rest' },
   switchover: { runs: 5, what: 'a planned switchover, against a failover by hand' },
   freeze: {
     runs: 15,
@@ -237,6 +244,11 @@ await run(['crash', 'switchover', 'freeze', 'freeze1s'], () =>
     freeze: runsOf('freeze'),
     freeze1s: runsOf('freeze1s'),
   }),
+);
+await run(
+  ['rested'],
+  (runs) => measureAfterRest(site, runs),
+  () => (gateFolder(installation) === null ? whyNoGate : null),
 );
 await run(['nodes5'], (runs) => measureManyNodes(site, { nodes: 5 }, 1.5, runs));
 await run(['nodes9'], (runs) => measureManyNodes(site, { nodes: 9 }, 3, runs));

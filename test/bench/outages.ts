@@ -1,9 +1,10 @@
 /** The benchmark cases that compare a time without writes with a base. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { TestCluster } from '../../src/testbed/cluster.js';
 import { ByHand } from './by-hand.js';
 import { type Figure, median, type Ratio, type Results } from './figure.js';
 import { createPgbenchTables, pgbenchClients } from './pgbench.js';
-import type { Layout, Site } from './site.js';
+import { initTimes, type Layout, type Site } from './site.js';
 import { betweenBases, inTurns, type Times } from './turns.js';
 import { WithPgkeeper } from './with-pgkeeper.js';
 
@@ -11,6 +12,8 @@ const byHand = 'crash, by hand';
 const sameByHand = 'the same, by hand';
 /** The first gives the ratio. The difference between the two gives the number of round trips. */
 const roundTripsMs = [20, 60] as const;
+/** Three times the T of `init`. A worker rests T after its last event, and those go on for some seconds after a rejoin. */
+const restBeforeMs = 15_000;
 /** T = 1 s. */
 const shortTimes: Layout = { keepaliveMs: 333 };
 
@@ -60,6 +63,24 @@ export async function measureThreeNodes(
   );
   const base = bases[0] ?? [];
   return { ratios: cases.map((one) => ({ ...one, baseName: byHand, base, target: 1.5 })), figures };
+}
+
+/**
+ * A cluster from `init` whose workers rest before each crash. The two clusters take turns, so that a change in the machine's
+ * speed affects both alike. Each is idle while the other one works.
+ */
+export async function measureAfterRest(site: Site, runs: number): Promise<Results> {
+  const name = 'crash after a rest';
+  const keeper = new WithPgkeeper(site, await site.installed({ hasGate: true }), initTimes, restBeforeMs);
+  const hand = new ByHand(site, await site.unmanaged());
+  const [values = [], base = []] = await inTurns([
+    { name, runs, measure: () => keeper.crash() },
+    { name: byHand, runs, measure: () => delay(restBeforeMs / 3).then(() => hand.crash()) },
+  ]);
+  return {
+    ratios: [{ name, values, baseName: byHand, base, target: 2 }],
+    figures: [...keeper.crashSteps(), lostRows(name, keeper)],
+  };
 }
 
 /** Crashes the master of a new cluster with workers. */

@@ -20,6 +20,7 @@ export class WithPgkeeper {
   readonly #site: Site;
   readonly #cluster: TestCluster;
   readonly #keepaliveMs: number;
+  readonly #minRestMs: number;
   /** Of the crashes: ms from the kill to each step. */
   readonly #steps = new Map<string, number[]>();
   #settledAt = performance.now();
@@ -27,7 +28,8 @@ export class WithPgkeeper {
   #lostRows = 0;
   #announcedWins = 0;
 
-  constructor(site: Site, cluster: TestCluster, layout: Layout = {}) {
+  constructor(site: Site, cluster: TestCluster, layout: Layout = {}, minRestMs = 0) {
+    this.#minRestMs = minRestMs;
     this.#keepaliveMs = keepaliveMsOf(layout);
     this.#site = site;
     this.#cluster = cluster;
@@ -118,7 +120,7 @@ export class WithPgkeeper {
       Math.max(
         0,
         this.#settledAt +
-          Math.max(restMs(this.#cluster.nodes.length), 3 * this.#keepaliveMs) -
+          Math.max(restMs(this.#cluster.nodes.length), 3 * this.#keepaliveMs, this.#minRestMs) -
           writingMs -
           performance.now(),
       ),
