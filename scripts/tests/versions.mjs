@@ -34,6 +34,7 @@ const versionFiles = [
   'servers/gate-streams',
   'servers/gate-subscription',
   'servers/gate-watcher',
+  'servers/glance',
   'servers/half-rewound',
   'servers/harmful-settings',
   'servers/hba-trial',

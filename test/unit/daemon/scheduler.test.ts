@@ -69,6 +69,24 @@ test('jobs run at the multiples of their periods, however long a run takes', asy
   assert.deepEqual(runs, { a: [1000, 2000, 3000, 4000], b: [150, 2000, 4000], slow: [0, 2000, 4000] });
 });
 
+test('a job waits for a change, runs at once for one, and keeps to its ticks in a failover', async (context) => {
+  const { scheduler, runs, passUntil } = schedule(context, [
+    { name: 'waits', everyMs: 1000, stillMs: 10_000, run: idle },
+    { name: 'busy', everyMs: 1000, stillMs: 10_000, run: (): Next => 'busy' },
+  ]);
+  scheduler.setChangedAt(0);
+  await passUntil(4300);
+  scheduler.setChangedAt(4250);
+  await passUntil(4500);
+  // The last run may have missed this one.
+  scheduler.setChangedAt(4500);
+  await passUntil(12_400);
+  scheduler.setChangedAt(Infinity);
+  await passUntil(14_000);
+  assert.deepEqual(runs['waits'], [1000, 4300, 5000, 10_000, 13_000, 14_000]);
+  assert.equal(runs['busy']?.length, 14);
+});
+
 test('a run chooses the busy period or a delay, and a busy job stays so for busyForMs', async (context) => {
   const { runs, passUntil } = schedule(context, [
     { name: 'once', everyMs: 1000, busyMs: 250, run: inTurn('busy', 'idle', 100) },

@@ -95,6 +95,15 @@ test('a change releases the checks whose answer it changes', async (context) => 
   assert.deepEqual(await statuses(), [503, 503, 200, 503]);
 });
 
+test('/cut-off is held until the standby is cut off', async (context) => {
+  mockTimeouts(context);
+  const node = nodeWith(standby);
+  const status = node.ask('/cut-off?seen=0&wait=5000');
+  assert.equal(await status(), 'held');
+  node.change({ ...standby, isCutOff: true });
+  assert.equal(await status(), 200);
+});
+
 test('the end of the lease releases every check, unless the lease was renewed', async (context) => {
   const tick = mockTimeouts(context);
   const node = nodeWith({ ...master, leaseLeftMs: 100 });

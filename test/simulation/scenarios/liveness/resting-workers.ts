@@ -47,6 +47,18 @@ export const restingWorkers: readonly Scenario[] = [
     },
   },
   {
+    name: 'a master whose host was suspended at rest gives up its votes',
+    why: 'its clock has stood still, so the next heartbeat seems to be on time',
+    setting: installed(),
+    script(stage) {
+      untilRest(stage);
+      stage.host('n1').pause();
+      stage.run(0.5 * failoverMs);
+      stage.host('n1').unpause(0.5 * failoverMs);
+      stage.untilDecided('n1', 'lease-lapsed', failoverMs / 10 + 100);
+    },
+  },
+  {
     name: "the loss of a worker's vote or of a stream ends the rest",
     why: 'a successor must be judged by fresh polls',
     setting: installed(),

@@ -1,0 +1,67 @@
+/** Workers at rest put off their jobs. A command, a reload and a failover still find them ready. */
+
+import assert from 'node:assert/strict';
+import { after, before } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { stillMs } from '../../../src/jobs/feature.js';
+import { until } from '../../../src/testbed/until.js';
+import { program } from '../../support/command-line.js';
+import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
+import { InstalledCluster } from '../../support/installed-cluster.js';
+import { installation } from '../../support/server-pair.js';
+
+const cluster = new InstalledCluster({
+  nodes: 3,
+  installation,
+  program,
+  syncNames: 'ANY 1 (*)',
+  settings: gateSettings(gateFolder(installation) ?? assert.fail(whyNoGate)),
+});
+before(() => cluster.create());
+after(() => cluster.remove());
+
+/** The job `settings` would run every two seconds. */
+async function untilJobsRest() {
+  const sql = `select from pg_stat_activity
+    where application_name like 'pgkeeper T=%' and state_change < clock_timestamp() - interval '4 s'`;
+  const allRest = async () =>
+    (await Promise.all(cluster.nodes.map(({ server }) => server.poll(sql)))).every(
+      (rows) => rows.length === 1,
+    );
+  await until('the jobs of all workers rest', allRest, 90_000, 500);
+}
+
+cluster.step('a reload by hand reaches the worker within the ten seconds of the manual', async () => {
+  await untilJobsRest();
+  const { server } = cluster.node('n2');
+  await server.query('alter system set pg_keeper.priority = 77');
+  await server.query('select pg_reload_conf()');
+  const sql = `select from pg_stat_activity where application_name like 'pgkeeper T=% priority=77 %'`;
+  await until('the worker shows the new priority', async () => (await server.poll(sql)).length > 0, 10_000);
+});
+
+cluster.step('commands need not wait for the jobs that were put off', async () => {
+  const master = cluster.node('n1');
+  await untilJobsRest();
+  await cluster.run(master, 'set', 'work_mem=17MB', '--timeout', `${stillMs / 3000}s`);
+  for (const { server } of cluster.nodes)
+    assert.deepEqual(await server.query('show work_mem'), [{ work_mem: '17MB' }]);
+  await untilJobsRest();
+  const startOf = () => cluster.node('n3').server.query('select pg_postmaster_start_time()');
+  const old = await startOf();
+  await cluster.run(master, 'restart', 'n3');
+  assert.notDeepEqual(await startOf(), old);
+});
+
+cluster.step('a rest causes no event, and a crash ends it', async () => {
+  const master = cluster.node('n1');
+  await untilJobsRest();
+  const since = Date.now();
+  await delay(6000);
+  assert.deepEqual(
+    cluster.nodes.flatMap(({ worker }) => worker.decisions(since).map(({ reason }) => reason)),
+    [],
+  );
+  master.server.kill();
+  await cluster.untilMaster(master);
+});
