@@ -40,6 +40,8 @@ export async function runWorker(asked: LoadRequest, handover = false): Promise<E
   setFlagsFromString('--no-parallel-scavenge');
   // Otherwise the heap for new objects grows to 32 MB, although nearly all of them die at once.
   setFlagsFromString('--semi-space-growth-factor=1');
+  // Its machine code takes 3 MB, and is no faster than bytecode for a process that wakes with cold caches.
+  setFlagsFromString('--no-sparkplug');
   optimizeLate();
   useTcpRoutes(findTcpRoute, 'worker');
   const given = givenDataPath(request);

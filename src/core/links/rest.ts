@@ -9,7 +9,7 @@ import type { Arrived, Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, pollTimeoutMs } from '../model/types.js';
 import { heartbeatMs, linkOf, masterLink, observe, seenSince } from './links.js';
 import { isStarved } from './starvation.js';
-import { alignedMs, due, send, type Turn } from './turn.js';
+import { alignedMs, due, send, type Turn, wake } from './turn.js';
 
 /** The share of T that an observation may be old. Whether a standby could take over depends on polls of the last T / 2. */
 const maxAgeShare = 0.45;
@@ -90,6 +90,7 @@ export function sendRestingHeartbeats(k: Keeper, turn: Turn): void {
       ? [link.observedAt, streamPollMs(k)]
       : [link.lastAlive, heartbeatMs(k)];
     if (!due(k, turn, since + alignedMs(since, everyMs))) continue;
+    wake(k, turn, k.now + alignedMs(k.now, everyMs));
     if (showsStreams || k.now + everyMs - link.observedAt > maxAgeShare * failoverTimeMs(k.settings))
       send(k, turn, link, { kind: 'observe', isGlance: true });
     else if (isMaster || link === k.own || link === master)
@@ -107,9 +108,12 @@ export function skipsDecisions(k: Keeper, turn: Turn, event: KeeperEvent, arrive
   if (!isAtRest(k) || k.now >= k.decideAt + roundMs || turn.effects.length > 0 || hasNews(event, arrived))
     return false;
   sendRestingHeartbeats(k, turn);
-  let sentAt = Number.POSITIVE_INFINITY;
-  for (const { busy } of k.links.values()) sentAt = Math.min(sentAt, busy?.sentAt ?? sentAt);
-  const decideAt = Number.isFinite(sentAt) ? Math.min(sentAt, k.decideAt) + roundMs : k.decideAt;
+  let decideAt = k.decideAt;
+  for (const { busy } of k.links.values()) {
+    if (busy === null) continue;
+    wake(k, turn, busy.sentAt + pollTimeoutMs(k.settings));
+    decideAt = k.decideAt + roundMs;
+  }
   // An adapter that asks for a turn needs its orders.
   const isAsked = event.kind === 'wake' && turn.effects.length === 0;
   if (!isAsked && !due(k, turn, decideAt)) return true;
