@@ -8,6 +8,7 @@ import { serverProcesses } from '../../../src/process/processes.js';
 import { costOf, type ProcessCost } from '../../../src/testbed/process-cost.js';
 import { until } from '../../../src/testbed/until.js';
 import type { Figure } from '../figure.js';
+import { withLastRelease } from '../release.js';
 import type { Site } from '../site.js';
 import { allFinished } from './contender.js';
 import { type IdleCluster, withIdleClusters } from './idle-clusters.js';
@@ -93,7 +94,7 @@ export async function measureAtRest(
   minutes: number,
 ): Promise<readonly Figure[]> {
   const figures: Figure[] = [];
-  await withIdleClusters(site, installation, async (clusters) => {
+  const compare = async (clusters: readonly IdleCluster[]): Promise<void> => {
     const costs = await allFinished(clusters.map((one) => measure(one, minutes)));
     const [ours, tight, , oursProxied, tightProxied] = costs;
     const ratio = (what: string, target: number, part: (cost: Cost) => number, a = ours, b = tight) => ({
@@ -108,17 +109,18 @@ export async function measureAtRest(
       ratio('CPU of daemons and servers', 0.9, cpuOfAll),
       ratio('CPU of all programs, with proxies and TLS', 1, cpuOfAll, oursProxied, tightProxied),
       ratio('memory of the daemons', 1.3, ({ megabytes }) => megabytes),
-      ...clusters.flatMap(({ contender, proxyPids }, i) =>
+      ...clusters.flatMap(({ name, proxyPids }, i) =>
         rows
           .filter(([key]) => key !== 'proxies' || proxyPids.length > 0)
           .map(([key, what, unit]) => ({
-            name: `idle minute of ${contender.name}${proxyPids.length > 0 ? ', with proxies and TLS' : ''}: ${what}`,
+            name: `idle minute of ${name}: ${what}`,
             unit,
             values: [costs[i]?.[key] ?? Number.NaN],
             ...(key === 'logins' && { digits: 1 }),
           })),
       ),
     );
-  });
+  };
+  await withLastRelease((release) => withIdleClusters(site, installation, release, compare));
   return figures;
 }

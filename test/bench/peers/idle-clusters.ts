@@ -1,4 +1,4 @@
-/** The five clusters of the case `rest`. Behind proxies, each host has an HAProxy and a PgBouncer. */
+/** The six clusters of the case `rest`. Behind proxies, each host has an HAProxy and a PgBouncer. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,6 +9,7 @@ import { ConfiguredProxy } from '../../support/configured-proxy.js';
 import { gateFolder } from '../../support/gate-module.js';
 import { host } from '../../support/managed-servers.js';
 import { PatroniCluster } from '../../support/patroni.js';
+import { lastRelease, type ReleasedProgram } from '../../support/released-program.js';
 import { makeThrowAwayCertificate } from '../../support/server-certificate.js';
 import { startProxies } from '../client-path.js';
 import type { Site } from '../site.js';
@@ -19,6 +20,7 @@ import { PgkeeperContender } from './pgkeeper.js';
 export const countingSettings = { shared_preload_libraries: 'pg_stat_statements', log_connections: 'on' };
 
 export interface IdleCluster {
+  readonly name: string;
   readonly contender: Contender;
   readonly proxyPids: readonly number[];
 }
@@ -65,10 +67,11 @@ async function startPatroniProxies(cluster: PatroniCluster): Promise<readonly nu
   return pids;
 }
 
-/** In this order: pgkeeper, Patroni's tightest and its default timers, and then the first two behind proxies and with TLS. */
+/** In this order: pgkeeper, Patroni's tightest and its default timers, the first two behind proxies and with TLS, and the last release. */
 export async function withIdleClusters(
   site: Site,
   installation: PostgresInstallation,
+  release: ReleasedProgram,
   work: (clusters: readonly IdleCluster[]) => Promise<void>,
 ): Promise<void> {
   const [tight, usual, proxied] = [1, 2, 3].map(() => new PatroniCluster(installation)) as [
@@ -79,7 +82,12 @@ export async function withIdleClusters(
   const proxies = await Promise.all([1, 2, 3].map(() => ConfiguredProxy.create()));
   const hasGate = gateFolder(installation) !== null;
   const withTls = { ...countingSettings, ...makeThrowAwayCertificate(proxied.folder) };
-  const alone = (contender: Contender): IdleCluster => ({ contender, proxyPids: [] });
+  const alone = (contender: Contender): IdleCluster => ({ name: contender.name, contender, proxyPids: [] });
+  const behind = (contender: Contender, proxyPids: readonly number[]): IdleCluster => ({
+    name: `${contender.name}, with proxies and TLS`,
+    contender,
+    proxyPids,
+  });
   const createAll = () =>
     allFinished([
       site
@@ -89,12 +97,17 @@ export async function withIdleClusters(
       PatroniContender.create('Patroni, default timers', usual, countingSettings).then(alone),
       site.installed({ hasGate, settings: withTls }).then(async (cluster) => {
         await startProxies(cluster, proxies);
-        return { contender: new PgkeeperContender(cluster), proxyPids: proxies.flatMap(({ pids }) => pids) };
+        return behind(
+          new PgkeeperContender(cluster),
+          proxies.flatMap(({ pids }) => pids),
+        );
       }),
-      PatroniContender.create('Patroni, tightest timers', proxied, withTls).then(async (contender) => ({
-        contender,
-        proxyPids: await startPatroniProxies(proxied),
-      })),
+      PatroniContender.create('Patroni, tightest timers', proxied, withTls).then(async (contender) =>
+        behind(contender, await startPatroniProxies(proxied)),
+      ),
+      site
+        .installed({ hasGate, settings: countingSettings, release })
+        .then((one) => ({ ...alone(new PgkeeperContender(one)), name: `pgkeeper ${lastRelease}` })),
     ]);
   try {
     await tight.during(() => usual.during(() => proxied.during(() => createAll().then(work))));
