@@ -8,6 +8,7 @@ import { PostgresNotifications } from '../postgres/voting/notifications.js';
 import { PostgresProbe } from '../postgres/voting/probe.js';
 import { PostgresVoterSessions } from '../postgres/voting/voter-sessions.js';
 import { systemClock } from '../process/clock.js';
+import { CpuWait } from '../process/cpu-wait.js';
 import { Disk } from '../process/disk/disk.js';
 import { DiskProbe } from '../process/disk/disk-probe.js';
 import { markTimeoutMs } from '../process/disk/frozen-fence.js';
@@ -61,6 +62,7 @@ export function createAdapters(
     warn: (message) => logger.warn(message),
     onTroubles: (troubles) => notices.show(troubles),
   });
+  const cpuWait = new CpuWait();
   const voters = new PostgresVoterSessions(
     {
       nodeName,
@@ -68,6 +70,7 @@ export function createAdapters(
       leaseTtlMs: () => live.settings.leaseTtlMs,
       connectTimeoutMs: timeoutMs,
       startupTimeoutMs: () => loginTimeoutMs(live.core),
+      lacksCpu: (backend) => cpuWait.isStarved([process.pid, backend ?? process.pid], performance.now()),
       storedSync: () => live.kept.storedSync(),
       endsWithinRecord: (poll) => walTail.endsWithinRecord(poll),
       beforePromotion: () =>

@@ -22,7 +22,11 @@ import { gateFindings } from '../cluster/diagnosis/subjects/gate.js';
 import { hostFindings } from '../cluster/diagnosis/subjects/hosts.js';
 import { identityFindings } from '../cluster/diagnosis/subjects/identity.js';
 import { lagFindings } from '../cluster/diagnosis/subjects/lag.js';
-import { lateRenewalFindings, overloadFindings } from '../cluster/diagnosis/subjects/load.js';
+import {
+  lateRenewalFindings,
+  overloadFindings,
+  starvationFindings,
+} from '../cluster/diagnosis/subjects/load.js';
 import { logicalFindings } from '../cluster/diagnosis/subjects/logical-slots.js';
 import { loginFindings } from '../cluster/diagnosis/subjects/logins.js';
 import { reportedLostLines } from '../cluster/diagnosis/subjects/lost-lines.js';
@@ -104,6 +108,7 @@ function factFindings({
   return [
     ...transactionIdFindings(cluster),
     ...outageFindings(cluster, reach),
+    ...starvationFindings(cluster),
     ...identityFindings(cluster),
     ...otherWalFindings(cluster),
     ...connectionUseFindings(cluster),

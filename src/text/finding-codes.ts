@@ -166,6 +166,10 @@ export const findingCodes: CodeTable = {
     'The master is [overloaded](failures.md#the-master-is-overloaded).',
     'Reduce the load on the master.',
   ],
+  'lacks-cpu': [
+    'There is no master, and hosts get [too little CPU time](no-master.md#the-hosts-lack-cpu-time) to elect one quickly.',
+    'Stop other work on those hosts, or raise their CPU limit.',
+  ],
   disk: ['A disk is full, or has stopped accepting writes.', 'See [A disk is full or hangs](disk-full.md).'],
   'gate-closed': [
     "pgkeeper's server module (the [commit gate](gate.md)) rejects commits on the master, because it has no proof that this server is still the master.",

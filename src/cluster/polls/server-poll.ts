@@ -137,7 +137,7 @@ export interface Answered {
   readonly hostNotices?: readonly string[];
   /** What the workers of other servers report here. */
   readonly startFailures?: readonly StartFailure[];
-  /** The workers that report an overload of their master. */
+  /** The workers that report an overload of their master or, in any other role, a lack of CPU time. */
   readonly overloaded?: readonly Omit<WorkerSession, 'silentMs'>[];
   /**
    * Why this standby does not stream, as its worker reports it: one line, without passwords or control characters.

@@ -109,6 +109,8 @@ export type KeeperEvent =
        */
       readonly underNotice?: boolean | undefined;
     }
+  /** The local server has answered one statement of a slow command. `sentAt` is by the worker's monotonic clock. */
+  | { readonly kind: 'statement-answered'; readonly id: number; readonly sentAt: number }
   /** A peer said whether it sees the master; null = no answer. */
   | {
       readonly kind: 'indirect-answer';

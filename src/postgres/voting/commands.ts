@@ -18,7 +18,13 @@ import { endPause, writeRequest } from './planned-work.js';
 import { observe, observeWitness } from './poll.js';
 import { findWal, readDesiredSync, readFailoverRequest } from './questions.js';
 import { writeFlags, writeReport, writeSync, writeVoters } from './registry-writes.js';
-import { CommandError, noRight, recoveryEnded, type SessionContext } from './session-context.js';
+import {
+  CommandError,
+  noRight,
+  recoveryEnded,
+  renewingQuery,
+  type SessionContext,
+} from './session-context.js';
 import { release, renew, tryVote } from './votes.js';
 import { observeAfter } from './waiting.js';
 import { keepOnWitness } from './witness.js';
@@ -100,7 +106,8 @@ async function writeWitness(
 
 async function alterSystem(session: SessionContext, name: string, value: string | null): Promise<void> {
   const { client } = session;
-  await client.query(
+  await renewingQuery(
+    session,
     value === null
       ? `alter system reset ${name}`
       : `alter system set ${name} = ${client.escapeLiteral(value)}`,
@@ -108,7 +115,7 @@ async function alterSystem(session: SessionContext, name: string, value: string 
 }
 
 async function reload(session: SessionContext): Promise<Answer> {
-  await session.client.query('select pg_reload_conf()');
+  await renewingQuery(session, 'select pg_reload_conf()');
   return done;
 }
 
@@ -116,8 +123,8 @@ async function reload(session: SessionContext): Promise<Answer> {
  * Throws unless the server is in recovery. The failure leaves the session in an aborted transaction, so the
  * server also refuses every statement that was sent behind this one.
  */
-async function requireRecovery({ client }: SessionContext): Promise<void> {
-  await client.query('begin; select pg_is_wal_replay_paused(); commit').catch((error: unknown) => {
+async function requireRecovery(session: SessionContext): Promise<void> {
+  await renewingQuery(session, 'begin; select pg_is_wal_replay_paused(); commit').catch((error: unknown) => {
     if (sqlStateOf(error) !== recoveryEnded) throw error;
     throw new CommandError('speaks', 'the server is no longer in recovery');
   });
@@ -208,8 +215,12 @@ async function resumeReplay(session: SessionContext): Promise<Answer> {
   return done;
 }
 
-/** Steps of 2 ms. Recovery usually ends within that time. */
-const promotionSteps = 50;
+/**
+ * Waits for 100 ms at most. Recovery usually ends within that time. The clock sets the limit, because on a starved host each
+ * sleep can take a hundred times as long, and the session cannot renew its vote meanwhile.
+ */
+const awaitPromotionSql = `select count(case when pg_is_in_recovery() and clock_timestamp() < statement_timestamp() + interval '100 ms'
+  then pg_sleep(0.002) end) from generate_series(1, 50)`;
 
 /**
  * Promotes the server. The startup process notices the request only after its pause between two attempts to
@@ -228,7 +239,9 @@ async function promote(
   if (names !== null) await alterSystem(session, 'synchronous_standby_names', names);
   await alterSystem(session, 'primary_conninfo', conninfo);
   await alterSystem(session, 'wal_retrieve_retry_interval', shortRetryInterval);
-  await session.client.query(`select pg_promote(false), pg_sleep(0.005), pg_reload_conf(),
-    (select count(case when pg_is_in_recovery() then pg_sleep(0.002) end) from generate_series(1, ${promotionSteps}))`);
+  await renewingQuery(
+    session,
+    `select pg_promote(false), pg_sleep(0.005), pg_reload_conf(), (${awaitPromotionSql})`,
+  );
   return observe(session);
 }

@@ -1,6 +1,6 @@
 /**
- * An overloaded master's worker holds a shared advisory lock in its session on each node. That needs no login and no
- * write, and commands see it without a session on the master.
+ * An overloaded master's worker holds a shared advisory lock in its session on each node, and so does any other worker that
+ * lacks CPU time. That needs no login and no write, and commands see it without a session on the master.
  */
 import type pg from 'pg';
 import { isWorkerSessionSql } from '../client/worker-role.js';

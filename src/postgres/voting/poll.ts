@@ -13,6 +13,7 @@ import {
   noRight,
   recoveryConflict,
   recoveryEnded,
+  renewingQuery,
   type SessionContext,
 } from './session-context.js';
 import { checkPid } from './votes.js';
@@ -93,9 +94,9 @@ export function withMemory(
  * everything and still show an older cluster state (P38, I14). It could also appear to stream from a
  * candidate and still show an older position.
  */
-async function progressOf({ client, isWritable }: SessionContext): Promise<Progress> {
-  if (isWritable) return {};
-  const { rows } = await client.query<Required<Progress>>({ name: 'progress', text: progressSql });
+async function progressOf(session: SessionContext): Promise<Progress> {
+  if (session.isWritable) return {};
+  const { rows } = await renewingQuery<Required<Progress>>(session, { name: 'progress', text: progressSql });
   return rows[0] ?? {};
 }
 

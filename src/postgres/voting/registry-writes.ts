@@ -22,15 +22,15 @@ import { classifyFailure, isLockTableFull, lacksTransactionIds, sqlStateOf } fro
 import type { Database } from '../registry/tables.js';
 import { answerBusy, unlessLockTableIsFull } from './lock-table.js';
 import { type RegistryJson, registryOf } from './observation.js';
-import { CommandError, lockTimeout, noRight, type SessionContext } from './session-context.js';
+import { CommandError, lockTimeout, noRight, renewingQuery, type SessionContext } from './session-context.js';
 
-type Writer = Pick<SessionContext, 'client'>;
+type Writer = Pick<SessionContext, 'client' | 'onAnswered'>;
 
 /** A Kysely instance that sends every query on this one session, which holds the vote. */
 function databaseOf(session: Writer): Kysely<Database> {
   // Forwarded, not inherited: pg.Client keeps its query queue in itself.
   const client = {
-    query: (text: string, values: unknown[]) => session.client.query(text, values),
+    query: (text: string, values: unknown[]) => renewingQuery(session, text, values),
     release: () => undefined,
   } as unknown as PostgresPoolClient;
   const dialect = new PostgresDialect({ pool: { connect: async () => client, end: async () => undefined } });

@@ -57,6 +57,8 @@ export interface SessionContext {
   noticeTo: string | null;
   /** The hand-over that goes with this session's resignation. */
   handsOver?: string | undefined;
+  /** Set while each statement of the present command renews the vote. */
+  onAnswered?: ((sentAt: number) => void) | undefined;
   /** The server was seen out of recovery. That cannot change while the session lasts. */
   isWritable: boolean;
   /**
@@ -68,4 +70,16 @@ export interface SessionContext {
   readonly report:
     | ((session: SessionContext, events: readonly ReasonRecord[], state: string) => Promise<Answer>)
     | null;
+}
+
+/** Runs one statement of a command that has many. Its answer shows that the session still had its vote when it was sent. */
+export async function renewingQuery<Row extends pg.QueryResultRow>(
+  { client, onAnswered }: Pick<SessionContext, 'client' | 'onAnswered'>,
+  query: string | pg.QueryConfig,
+  values?: unknown[],
+): Promise<pg.QueryResult<Row>> {
+  const sentAt = performance.now();
+  const result = await client.query<Row>(query, values);
+  onAnswered?.(sentAt);
+  return result;
 }

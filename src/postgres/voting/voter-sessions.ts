@@ -39,6 +39,8 @@ export interface SessionOptions {
   /** Prepares the local server's files. Never rejects. */
   readonly beforePromotion?: () => Promise<void>;
   readonly storedSync?: SessionContext['storedSync'];
+  /** Whether this worker, or its backend on the local server, mostly waits for a processor. */
+  readonly lacksCpu?: (backendPid: number | null) => boolean;
   readonly warn?: (message: string) => void;
 }
 
@@ -50,6 +52,7 @@ interface Session {
   /** Null on the local server. */
   recovery: CutRecovery | null;
   ended: boolean;
+  lastCommandAt: number;
 }
 
 /**
@@ -94,6 +97,12 @@ set plan_cache_mode = force_generic_plan;
 ${unloggedSql}`;
 }
 
+/** Whether each answered statement of this command on the local server renews the vote, and starts the timeout again. */
+export function renewsByStatement(state: string, { kind }: Command): boolean {
+  if (kind === 'promote' || kind === 'write-epoch') return true;
+  return state === 'standby:electing' && (kind === 'set-names' || kind === 'observe');
+}
+
 export class PostgresVoterSessions implements VoterSessions {
   readonly #emit: Emit;
   readonly #options: SessionOptions;
@@ -120,7 +129,15 @@ export class PostgresVoterSessions implements VoterSessions {
   open(request: SessionRequest): void {
     const { voter, attempt } = request;
     this.close(voter);
-    const session: Session = { voter, attempt, client: null, context: null, recovery: null, ended: false };
+    const session: Session = {
+      voter,
+      attempt,
+      client: null,
+      context: null,
+      recovery: null,
+      ended: false,
+      lastCommandAt: 0,
+    };
     this.#sessions.set(voter, session);
     this.#connect(session, request).catch((error: unknown) => this.#lose(session, error));
   }
@@ -233,15 +250,27 @@ export class PostgresVoterSessions implements VoterSessions {
     if (session.context.witness === null)
       showOverload(
         session.context.client,
-        this.#isOverloaded && command.kind !== 'release' && command.kind !== 'try-vote',
+        command.kind !== 'release' && command.kind !== 'try-vote' && this.#showsOverload(),
       );
     const giveUp = (): void =>
       this.#lose(session, new CommandError('timeout', `no answer to ${command.kind} in ${timeoutMs} ms`));
-    let cancel = onTimeout(timeoutMs, () => {
+    const onLate = (): void => {
       // A master's deadline is one margin before its vote runs out. A vote that is moving may use that margin.
       if (session.recovery?.isMoving !== true) giveUp();
       else cancel = onTimeout(leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() }), giveUp);
-    });
+    };
+    let cancel = onTimeout(timeoutMs, onLate);
+    const slowAt = session.lastCommandAt + leaseMarginMs({ leaseTtlMs: this.#options.leaseTtlMs() });
+    session.lastCommandAt = performance.now();
+    const onAnswered = (sentAt: number): void => {
+      // Commands that follow each other quickly need no more renewals, and each costs the worker a turn.
+      if (session.ended || performance.now() < slowAt) return;
+      cancel();
+      cancel = onTimeout(timeoutMs, onLate);
+      this.#emit({ kind: 'statement-answered', id, sentAt });
+    };
+    const renews = voter === this.#options.nodeName && renewsByStatement(this.#state, command);
+    session.context.onAnswered = renews ? onAnswered : undefined;
     const run = (context: SessionContext) => runHeeding(context, command, timeoutMs, noticeCheck);
     (session.recovery?.run(session.context, command, timeoutMs, run) ?? run(session.context)).then(
       (outcome) => {
@@ -253,6 +282,13 @@ export class PostgresVoterSessions implements VoterSessions {
         this.#lose(session, error);
       },
     );
+  }
+
+  /** The core decides it for a master. */
+  #showsOverload(): boolean {
+    if (this.#state.startsWith('master:')) return this.#isOverloaded;
+    const { nodeName, lacksCpu } = this.#options;
+    return lacksCpu?.(this.#sessions.get(nodeName)?.context?.backendPid ?? null) === true;
   }
 
   #lose(session: Session, error: unknown): void {

@@ -7,7 +7,7 @@ import type { Answer } from '../../core/model/events.js';
 import { sqlStateOf } from '../client/failure.js';
 import { awaitPipeline } from './pipeline.js';
 import { observe } from './poll.js';
-import { recoveryConflict, type SessionContext } from './session-context.js';
+import { recoveryConflict, renewingQuery, type SessionContext } from './session-context.js';
 import { stepMs, stepsSql } from './sleeping.js';
 
 const longestWaitMs = 100;
@@ -26,10 +26,10 @@ export async function observeAfter(session: SessionContext, wait: Awaited): Prom
 }
 
 /** Uses many short statements, because the snapshot of a long one could hold up the rest of the replay. */
-async function untilWritable({ client }: SessionContext): Promise<void> {
+async function untilWritable(session: SessionContext): Promise<void> {
   const until = performance.now() + longestWaitMs;
   for (;;) {
-    const { rows } = await client.query<{ recovering: boolean }>({
+    const { rows } = await renewingQuery<{ recovering: boolean }>(session, {
       name: 'writable',
       text: 'select pg_is_in_recovery() as recovering',
     });

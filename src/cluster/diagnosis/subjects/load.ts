@@ -1,4 +1,4 @@
-/** An overloaded master, and a recent stall that nearly cost it its lease. Pure. */
+/** An overloaded master, hosts that are too slow to elect one, and a recent stall that nearly cost it its lease. Pure. */
 
 import { formatDuration } from '../../../text/duration.js';
 import {
@@ -6,15 +6,38 @@ import {
   answerOf,
   type ClusterPoll,
   isSameNode,
+  masterOf,
   settingsOfNode,
 } from '../../polls/cluster-poll.js';
 import type { LateRenewal } from '../../polls/late-renewals.js';
-import { about, condition, type Finding, nodeFinding } from '../finding.js';
+import { about, condition, type Finding, findingOf, nodeFinding } from '../finding.js';
 
 const overloaded = condition('overloaded', 'warning', 'load', 'none', ['status', 'check', 'explain']);
+const lacksCpu = condition('lacks-cpu', 'warning', 'load', 'none', ['status', 'check', 'explain']);
 
-export function isOverloaded({ nodes }: ClusterPoll, name: string): boolean {
-  return nodes.some((node) => answered(node)?.overloaded?.some((worker) => isSameNode(worker, name)));
+function reportsLoad({ nodes }: ClusterPoll, name: string, asMaster: boolean): boolean {
+  return nodes
+    .flatMap((node) => answered(node)?.overloaded ?? [])
+    .some((worker) => isSameNode(worker, name) && (worker.state.role === 'master') === asMaster);
+}
+
+export function isOverloaded(cluster: ClusterPoll, name: string): boolean {
+  return reportsLoad(cluster, name, true);
+}
+
+export function starvationFindings(cluster: ClusterPoll): readonly Finding[] {
+  const names = cluster.nodes
+    .map(({ voter }) => voter.name)
+    .filter((name) => reportsLoad(cluster, name, false));
+  if (names.length === 0 || masterOf(cluster) !== null) return [];
+  return [
+    findingOf(
+      lacksCpu,
+      null,
+      `there is too little CPU time on ${names.join(', ')}, so the election of a master is slow, and may fail again and again`,
+      'stop other work on those hosts, or raise their CPU limit. If you cannot, raise the failover timeout as docs/failover-timeout.md describes',
+    ),
+  ];
 }
 
 export function overloadFindings(cluster: ClusterPoll): readonly Finding[] {
