@@ -39,6 +39,7 @@ import {
   seenSince,
 } from './links/links.js';
 import { ingestLocalClusterState } from './links/local-cluster-state.js';
+import { trackPatience } from './links/patience.js';
 import { trackRest } from './links/rest.js';
 import { postponesLogin, trackDelays } from './links/starvation.js';
 import { due, isIdle, newTurn, note, send, type Turn } from './links/turn.js';
@@ -76,6 +77,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now - k.now > k.settings.leaseTtlMs) k.awakeSince = now;
   k.now = now;
   trackDelays(k);
+  trackPatience(k);
   // A gap in the lease must be seen before a new vote closes it.
   trackTieBreak(k);
   trackLateness(k);

@@ -25,6 +25,7 @@ export class VoteSession {
       startupTimeoutMs: () => timeoutMs,
     };
     this.#sessions = new PostgresVoterSessions(options, (event) => {
+      if (event.kind === 'statement-answered') return;
       this.#events.push(event);
       this.#waiting?.();
     });

@@ -26,6 +26,7 @@ import {
   seenSince,
   votersOf,
 } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
@@ -56,7 +57,7 @@ export function stepGather(k: Keeper, turn: Turn, e: Election): void {
     if (link.session === 'open' && isIdle(link)) send(k, turn, link, { kind: 'observe' });
     if (isAwaited(k, turn, link) || voter.name === k.settings.name) waiting = true;
   }
-  if (waiting && !due(k, turn, e.phaseAt + pollTimeoutMs(k.settings))) return;
+  if (waiting && !due(k, turn, e.phaseAt + stretched(k, pollTimeoutMs(k.settings)))) return;
   const reachable = voters.filter((voter) => {
     const link = linkOf(k, voter.name);
     return link !== undefined && seenSince(link, e.startedAt);
@@ -203,8 +204,9 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
   const silentAt = Math.max(masterLink(k)?.lastAlive ?? 0, k.seenByPeerAt) + failoverTimeMs(k.settings);
   const silenceMs =
     registry.syncNeeded > 0 ? 0 : Math.min(Math.max(0, silentAt - e.since), failoverTimeMs(k.settings));
-  const extraMs = first !== undefined && isAtWork(k, turn, first) ? Math.round(silenceMs) + atWorkMs : 0;
-  const waitMs = place * rankDelayMs + extraMs;
+  const extraMs =
+    first !== undefined && isAtWork(k, turn, first) ? Math.round(silenceMs) + stretched(k, atWorkMs) : 0;
+  const waitMs = stretched(k, place * rankDelayMs) + extraMs;
   if (!e.sent.has('waited')) {
     e.sent.add('waited');
     note(k, turn, 'election-waits', { first: e.waitsFor, waitMs, ranking: text });
@@ -221,7 +223,7 @@ function goesFirst(k: Keeper, turn: Turn, e: Election, registry: Registry): bool
 function isAtWork(k: Keeper, turn: Turn, link: Link): boolean {
   const { voter, observation } = link;
   if (!isAwaited(k, turn, link) || observation === null) return false;
-  const recentMs = 2 * pollTimeoutMs(k.settings);
+  const recentMs = stretched(k, 2 * pollTimeoutMs(k.settings));
   return observation.workers.some(
     ({ name, silentMs }) => matchesNodeName(name, voter) && silentMs < recentMs,
   );

@@ -15,6 +15,7 @@ import {
   originsFrom,
 } from '../history/ranking.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
@@ -90,7 +91,7 @@ export function stepCatchUp(k: Keeper, turn: Turn, e: Election): void {
     return enterPhase(k, e, 'freeze');
   }
   trackReceiver(k, e, own.voter);
-  if (due(k, turn, timeoutStart(e) + catchUpTimeoutMs)) {
+  if (due(k, turn, timeoutStart(e) + stretched(k, catchUpTimeoutMs))) {
     note(k, turn, 'election-aborted', { why: `could not stream the missing WAL from ${source.name}` });
     abandon(k, turn, e, randomBetween(k, 500, 1500));
   }

@@ -11,6 +11,7 @@ import { canSpare, heldVoters, releaseVoteForRejoin, tryVotes } from '../lease/l
 import { outvotedBy } from '../lease/outvoted.js';
 import { clusterStateInForce, writeToWitnesses } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { due, note, send, type Turn } from '../links/turn.js';
 import type { Command, SyncState } from '../model/effects.js';
 import type { Election } from '../model/election-state.js';
@@ -99,7 +100,7 @@ export function desiredSyncFor(
 
 /** How long to wait for standbys. A claim keeps its R, so an absent member gets T, as under any master. */
 function maxWaitMs(k: Keeper, e: Election): number {
-  return e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetTimeoutMs;
+  return stretched(k, e.cause === 'claim' ? failoverTimeMs(k.settings) : newSetTimeoutMs);
 }
 
 /**
@@ -268,7 +269,10 @@ export function stepEstablish(k: Keeper, turn: Turn, e: Election): void {
   }
   if (!isFlushed) bypassHeldSlots(k, turn, e);
   const isUnable = !canEstablish(k) || outvotedBy(k) !== undefined;
-  if (isUnable && (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + unableTimeoutMs(k)))) {
+  if (
+    isUnable &&
+    (needsRejoinFirst(k, e.frozen) || due(k, turn, e.phaseAt + stretched(k, unableTimeoutMs(k))))
+  ) {
     if (!mayWait(k, e) && !isHoldProven(k, turn, e)) return;
     return releaseVotesForRejoins(k, turn);
   }

@@ -12,13 +12,14 @@ import { mayStartFencing } from '../lease/fencing-window.js';
 import { hasLease, heldVoters, isForced, neededVotes } from '../lease/lease.js';
 import { areTwoNodes } from '../lease/two-nodes.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { wasHeldAt } from '../links/renewal.js';
 import { due, isIdle, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election, PromotionPhase } from '../model/election-state.js';
 import type { KeeperEvent } from '../model/events.js';
 import { isHandedTo } from '../model/plan.js';
 import type { Arrived, Keeper } from '../model/state.js';
-import { holdNames, type Observation } from '../model/types.js';
+import { failoverTimeMs, holdNames, type Observation } from '../model/types.js';
 import { retire } from '../own-server/own-server.js';
 import { configuredNames } from '../replication/sync-plan.js';
 import { abandon, enterPhase, isRepointed, mayHaveLeftRecovery } from './election-round.js';
@@ -162,14 +163,18 @@ function stepPromote(k: Keeper, turn: Turn, e: Election): void {
       return stepEpoch(k, turn, e);
     }
     observe(k, turn, own, 3, { kind: 'writable' });
-    if (due(k, turn, e.phaseAt + promoteTimeoutMs))
+    // The session ended with its vote, perhaps before pg_promote. Only the holder of that vote may ask again.
+    const isInDoubt = own.openedAt > e.phaseAt && !e.sent.has('promote answered');
+    if (isInDoubt && due(k, turn, own.openedAt + failoverTimeMs(k.settings)))
+      fail(k, turn, 'the local server did not answer the request to promote, and is still in recovery');
+    else if (due(k, turn, e.phaseAt + promoteTimeoutMs))
       fail(k, turn, `still in recovery after ${promoteTimeoutMs} ms`);
     return;
   }
   prepareOwnServer(k, turn, e);
   // Send the renewals now, so that the other voters answer while the local server is busy.
   const renewed = allRenewed(k, turn, e);
-  if (!renewed && due(k, turn, e.phaseAt + renewTimeoutMs)) {
+  if (!renewed && due(k, turn, e.phaseAt + stretched(k, renewTimeoutMs))) {
     note(k, turn, 'election-aborted', {
       why: 'could not confirm that the votes are still held and the re-pointed nodes still replicate from this node',
     });
@@ -288,6 +293,7 @@ export function ingestPromotion(
   }
   if (arrived === null || arrived.voter !== k.settings.name) return;
   const { answer, command } = arrived;
+  if (command.kind === 'promote') e.sent.add('promote answered');
   if (answer.kind === 'desired-sync') {
     e.file = configuredNames(k, answer.file);
     e.desiredSyncRead = true;

@@ -30,6 +30,7 @@ import {
   witnessAhead,
 } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { forbidsPromotion } from '../model/plan.js';
@@ -116,7 +117,10 @@ function awaitsStreams(
   timeoutMs: number,
 ): boolean {
   const isShort = names.every((name) => mayNeedRewind(k, e, name));
-  return names.length > 0 && !due(k, turn, timeoutStart(e) + (isShort ? repointTimeoutMs / 3 : timeoutMs));
+  return (
+    names.length > 0 &&
+    !due(k, turn, timeoutStart(e) + stretched(k, isShort ? repointTimeoutMs / 3 : timeoutMs))
+  );
 }
 
 /**
@@ -307,7 +311,7 @@ function standsBehind(k: Keeper, turn: Turn, e: Election, ours: Observation): bo
 }
 
 function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
-  if (!due(k, turn, timeoutStart(e) + catchUpTimeoutMs)) return;
+  if (!due(k, turn, timeoutStart(e) + stretched(k, catchUpTimeoutMs))) return;
   const why = whyNoMajority(k, e);
   note(k, turn, 'election-aborted', { why });
   if (e.cause === 'claim' && e.giveUpAt !== null) return failClaim(k, turn, why);
@@ -317,7 +321,7 @@ function waitForMajority(k: Keeper, turn: Turn, e: Election): void {
 /** Unblocks local replay once (a pause, recovery conflicts), and frees the votes if it does not finish. */
 function waitForReplay(k: Keeper, turn: Turn, e: Election): void {
   observe(k, turn, ownLink(k), 5);
-  if (due(k, turn, e.phaseAt + catchUpTimeoutMs)) {
+  if (due(k, turn, e.phaseAt + stretched(k, catchUpTimeoutMs))) {
     note(k, turn, 'election-aborted', {
       why: 'WAL replay does not finish on this node (pgkeeper explain names the cause)',
     });
@@ -339,7 +343,7 @@ function oldMasterAnswers(k: Keeper, turn: Turn, e: Election): boolean {
   if (link === undefined || link.session !== 'open') return false;
   if (!seenSince(link, e.phaseAt)) {
     observe(k, turn, link, 5);
-    return !due(k, turn, e.phaseAt + pollTimeoutMs(k.settings));
+    return !due(k, turn, e.phaseAt + stretched(k, pollTimeoutMs(k.settings)));
   }
   if (link.observation?.inRecovery !== false || link.observation.registry?.epoch !== k.registry?.epoch)
     return false;

@@ -15,6 +15,7 @@ import { hasOwnWal } from '../history/own-wal.js';
 import { forksBefore, isOtherHistory, isSettled } from '../history/ranking.js';
 import { heldVoters, isNewlyHeld, meetsSync } from '../lease/lease.js';
 import { linkOf, observe, ownLink, seenSince } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { due, note, randomBetween, send, type Turn } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import type { Keeper, Link } from '../model/state.js';
@@ -109,7 +110,7 @@ export function followsUnfinished(k: Keeper, turn: Turn, e: Election, self: Vote
     e.sent.add('own receiver ended');
     turn.effects.push({ kind: 'end-wal-receiver' });
   }
-  if (due(k, turn, e.phaseAt + ownStopTimeoutMs)) {
+  if (due(k, turn, e.phaseAt + stretched(k, ownStopTimeoutMs))) {
     note(k, turn, 'election-aborted', { why: 'the local WAL receiver does not stop' });
     abandon(k, turn, e, randomBetween(k, 200, 500));
     return true;
@@ -137,7 +138,7 @@ export function mayPoint(k: Keeper, turn: Turn, e: Election, others: readonly Vo
     const observation = linkOf(k, name)?.observation;
     return !observation?.inRecovery || e.sentTo.pointed.has(name) || !mustStopFirst(observation, e.epoch);
   });
-  return allStopped || due(k, turn, e.phaseAt + othersTimeoutMs);
+  return allStopped || due(k, turn, e.phaseAt + stretched(k, othersTimeoutMs));
 }
 
 /**
@@ -171,7 +172,7 @@ export function followersStopped(k: Keeper, turn: Turn, e: Election): boolean {
     else if (hasStreamStopped(k, turn, link)) continue;
     stopped = false;
   }
-  return stopped || due(k, turn, e.phaseAt + othersTimeoutMs);
+  return stopped || due(k, turn, e.phaseAt + stretched(k, othersTimeoutMs));
 }
 
 /**

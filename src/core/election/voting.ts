@@ -17,6 +17,7 @@ import {
 import { isNoticeEnding } from '../lease/notice.js';
 import { mayGetTieBreak } from '../lease/tie-break.js';
 import { isAwaited, linkOf, masterLink, observe, ownLink, seenSince, votersOf } from '../links/links.js';
+import { stretched } from '../links/patience.js';
 import { due, note, randomBetween, type Turn, wake } from '../links/turn.js';
 import type { Election } from '../model/election-state.js';
 import { isHandedTo } from '../model/plan.js';
@@ -44,9 +45,9 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
   const asked = voters.filter((voter) => !patient || !isLeftToItsWorker(k, voter));
   const wantsMore =
     needsMoreVotes(k) || lacksMembers(k, e) || [...k.links.values()].some((link) => isNoticeEnding(k, link));
-  const timeoutMs = voteTimeoutOf(k, e, wantsMore);
+  const timeoutMs = stretched(k, voteTimeoutOf(k, e, wantsMore));
   if (!due(k, turn, e.phaseAt + timeoutMs))
-    tryVotes(k, turn, asked, claim ? 50 : votePauseMs(k, e), claim ? 0 : voteWaitMs(k, e));
+    tryVotes(k, turn, asked, stretched(k, claim ? 50 : votePauseMs(k, e)), claim ? 0 : voteWaitMs(k, e));
   const needed = neededVotes(k);
   const held = heldVoters(k);
   const awaitsMore = awaitRemainingVotes(k, turn, e, asked);
@@ -74,7 +75,7 @@ export function stepVote(k: Keeper, turn: Turn, e: Election): void {
     return abandon(k, turn, e, randomBetween(k, 200, 500));
   }
   if (due(k, turn, e.phaseAt + timeoutMs) && !isAnswerOnItsWay(k, turn, e, asked)) {
-    const pauseMs = Math.round(randomBetween(k, 50, 250));
+    const pauseMs = Math.round(stretched(k, randomBetween(k, 50, 250)));
     if (e.round < 2) note(k, turn, 'votes-refused', { held: held.length, needed, tookMs, pauseMs });
     abandon(k, turn, e, pauseMs);
   }
@@ -96,7 +97,7 @@ function awaitRemainingVotes(k: Keeper, turn: Turn, e: Election, asked: readonly
   const timeoutMs = isCommitting
     ? Math.min(voteTimeoutMs, pollTimeoutMs(k.settings))
     : remainingVotesTimeoutMs;
-  if (undecided.length > 0 && !due(k, turn, e.phaseAt + timeoutMs)) return true;
+  if (undecided.length > 0 && !due(k, turn, e.phaseAt + stretched(k, timeoutMs))) return true;
   // The old master frees all votes at once, so the other grants follow closely on the first.
   const grantedAt = Math.max(...links.flatMap(({ vote }) => vote?.grantedAt ?? []));
   return (
@@ -154,7 +155,7 @@ function isAnswerOnItsWay(k: Keeper, turn: Turn, e: Election, asked: readonly Vo
   const isRefused = links.some(({ vote, refusedAt }) => vote === null && refusedAt >= e.phaseAt);
   return links.some(({ busy }) => {
     if (busy?.command.kind !== 'try-vote' || busy.sentAt < e.phaseAt) return false;
-    return !isRefused || !due(k, turn, busy.sentAt + pollTimeoutMs(k.settings));
+    return !isRefused || !due(k, turn, busy.sentAt + stretched(k, pollTimeoutMs(k.settings)));
   });
 }
 

@@ -22,6 +22,7 @@ import {
   type Registry,
   type Voter,
 } from '../model/types.js';
+import { ingestLateAnswer, pollPauseMs, stretched } from './patience.js';
 import { ingestRenewal } from './renewal.js';
 import { adopt, followTrace, lastSeenOf, noteMaster, noteOwnWorker } from './signs-of-life.js';
 import { due, isIdle, note, send, type Turn, wake } from './turn.js';
@@ -215,13 +216,15 @@ export function isConnected(link: Link | undefined): boolean {
 /** Polls a server when the last poll is `everyMs` old. */
 export function observe(k: Keeper, turn: Turn, link: Link, everyMs: number, wait?: Awaited): void {
   if (link.session !== 'open' || !due(k, turn, link.observedAt + everyMs)) return;
+  const isUrgent = link.vote !== null && everyMs === 0;
+  if (!isUrgent && !due(k, turn, link.observationDoneAt + pollPauseMs(k))) return;
   if (isIdle(link)) send(k, turn, link, wait === undefined ? { kind: 'observe' } : { kind: 'observe', wait });
 }
 
 /** Whether an election waits for this session: it is open, and no command has been stuck on it for long. */
 export function isAwaited(k: Keeper, turn: Turn, link: Link | undefined): boolean {
   if (link?.session !== 'open') return false;
-  return link.busy === null || !due(k, turn, link.busy.sentAt + pollTimeoutMs(k.settings));
+  return link.busy === null || !due(k, turn, link.busy.sentAt + stretched(k, pollTimeoutMs(k.settings)));
 }
 
 /** Whether the session is open and its observation comes from a poll sent at or after `since`. */
@@ -274,7 +277,7 @@ function lost(
   // The first attempt after a cut comes at once: its refusal is the evidence a fast failover needs.
   const isOwn = link.voter === k.settings.name;
   const atOnce = wasOpen && event.failure !== 'timeout' && (isOwn || !isStopping(event.failure));
-  link.retryAt = atOnce ? k.now : k.now + retryPauseMs(k, link);
+  link.retryAt = atOnce ? k.now : k.now + stretched(k, retryPauseMs(k, link));
   const starting = event.failure === 'starting-up' || event.failure === 'shutting-down';
   if (!starting) link.startingSince = null;
   else link.startingSince ??= k.now;
@@ -311,8 +314,16 @@ function leaveForeign(k: Keeper, turn: Turn, link: Link, observation: Observatio
   link.retryAt = k.now + retryPauseMs(k, link);
 }
 
+/** Otherwise all statements of a promotion would have to fit into one lease_ttl. */
+function renewByStatement(k: Keeper, id: number, sentAt: number): void {
+  const { busy } = k.own;
+  // A suspension of the host has voided the times of the command in flight (`expireVotes`).
+  if (busy?.id === id && Number.isFinite(busy.sentAt)) ingestRenewal(k, k.own, sentAt);
+}
+
 /** Handles session events. If the event is an answer, returns it for the role to process. */
 export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived | null {
+  if (event.kind === 'statement-answered') renewByStatement(k, event.id, event.sentAt);
   if (event.kind !== 'session-opened' && event.kind !== 'session-lost' && event.kind !== 'answer')
     return null;
   const link = k.links.get(event.voter);
@@ -348,6 +359,7 @@ export function ingestLink(k: Keeper, turn: Turn, event: KeeperEvent): Arrived |
   link.busy = null;
   link.session = 'open';
   signOfLife(link, sentAt);
+  ingestLateAnswer(k, { command, sentAt });
   ingestRenewal(k, link, sentAt, event.underNotice);
   if (event.answer.kind === 'observed') {
     const { observation } = event.answer;

@@ -2,10 +2,12 @@
  * The output of one step: effects, log records and the next wake-up. Also the helpers that every transition
  * needs: send a command, log a reason, draw a random pause. This file makes no decisions.
  */
+
 import type { Command, Effect } from '../model/effects.js';
 import type { ReasonCode, ReasonRecord, ReasonValue } from '../model/reasons.js';
 import type { Keeper, Link } from '../model/state.js';
 import { failoverTimeMs, holdNames, leaseMarginMs, pollTimeoutMs } from '../model/types.js';
+import { stretched } from './patience.js';
 import { noticeCheckFor } from './renewal.js';
 
 export interface Turn {
@@ -193,7 +195,7 @@ export function keptMs({ settings, own }: Keeper, link: Link): number {
 export function send(k: Keeper, turn: Turn, link: Link, command: Command): boolean {
   if (!isIdle(link)) return false;
   const id = k.nextId++;
-  const timeoutMs = Math.max(minTimeoutMs(k, link, command), maxWaitMs(k, link));
+  const timeoutMs = Math.max(stretched(k, minTimeoutMs(k, link, command)), maxWaitMs(k, link));
   const lateAt = mayBeLate(k, link, command) ? k.now + timeoutMs : undefined;
   link.busy = { id, command, sentAt: k.now, lateAt };
   if (lateAt !== undefined) wake(k, turn, lateAt);

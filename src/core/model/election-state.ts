@@ -52,6 +52,7 @@ export type ElectionStep =
   | 'without hold'
   | 'end-sessions'
   | 'promote'
+  | 'promote answered'
   | 'epoch'
   | 'names';
 

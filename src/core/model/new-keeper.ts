@@ -116,6 +116,7 @@ export function newKeeper(settings: CoreSettings, now: number): Keeper {
     walProgress: null,
     renewals: { majorityAt: null, reportedAt: now, comfortableMs: 0 },
     delays: { wakeAt: Number.POSITIVE_INFINITY, lastAt: now, sumMs: 0 },
+    patience: { factor: 1, since: now, lateSince: now, lateAt: Number.NEGATIVE_INFINITY },
     diskStallLoggedAt: Number.NEGATIVE_INFINITY,
     hasWorked: null,
     slowLogin: null,

@@ -419,6 +419,11 @@ export interface Keeper {
   disturbedAt: number;
   /** When the next step is due, and the recent delays of steps (links/starvation.ts). */
   readonly delays: { wakeAt: number; lastAt: number; sumMs: number };
+  /**
+   * The factor on the timeouts of an election, since when this worker has been slow and without a master, and the first
+   * and last of the recent late answers (links/patience.ts).
+   */
+  readonly patience: { factor: number; since: number; lateSince: number; lateAt: number };
   /** The faults that this master was seen without in that epoch. They outlast a new session on its server. */
   hasWorked: { readonly epoch: number; readonly kinds: Set<FaultKind> } | null;
   /** When an election after that epoch first found a WAL receiver waiting for its login. */

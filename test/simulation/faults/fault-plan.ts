@@ -71,11 +71,12 @@ const faultKinds = [
   'witness-replaced',
 ] as const;
 
-/** Storms have runs of their own (storm-plan.ts). Faults of zones need a cluster with zones. permit-plan.ts adds `streams-only`. */
+/** Storms have runs of their own (storm-plan.ts). Faults of zones need a cluster with zones. permit-plan.ts adds `streams-only`, and slow-plan.ts `slow-hosts`. */
 export type FaultKind =
   | (typeof faultKinds)[number]
   | 'storm'
   | 'streams-only'
+  | 'slow-hosts'
   | 'zone-power-off'
   | 'zone-isolate'
   | 'zone-cut';

@@ -31,6 +31,34 @@ export function removeWal(server: Server): void {
   server.recovery.walFrom = Math.min(server.end, ...streaming.map(({ flushed }) => flushed));
 }
 
+/**
+ * Starves a host of CPU time. Each statement and each start of a process waits for about `delayMs`, and the worker runs only
+ * between stalls of up to that length. Returns the function that ends it.
+ */
+export function starveHost(cluster: Cluster, host: Host, delayMs: number): () => void {
+  const { world } = cluster;
+  let isOver = false;
+  const slowDown = (ms: number): void => {
+    Object.assign(host.server, { answerMs: ms, loginMs: 3 * ms, isStarved: ms > 0 });
+  };
+  const throttle = (): void => {
+    if (isOver || cluster.healed) return;
+    slowDown(delayMs * world.random.between(0.5, 1.5));
+    // Another fault may have stalled it, and then also resumes it.
+    const isRunning = !host.stalled;
+    if (isRunning) host.stallWorker();
+    world.after(delayMs * world.random.unit(), () => {
+      if (isRunning && !host.paused) host.resumeWorker(true);
+      world.after(delayMs / 4, throttle);
+    });
+  };
+  throttle();
+  return () => {
+    isOver = true;
+    slowDown(0);
+  };
+}
+
 export const processEffects = {
   'kill-worker': (cluster, host) => {
     host.killWorker();
@@ -149,6 +177,17 @@ export const processEffects = {
     return () => {
       server.answerMs = 0;
       server.loginMs = 0;
+    };
+  },
+  'slow-hosts': (cluster, host, fault) => {
+    const delayMs = host.settings.leaseTtlMs * (0.02 + 0.25 * ((10 * fault.choice) % 1));
+    const ends = (fault.choice < 0.3 ? [host] : cluster.hosts).map((each) =>
+      starveHost(cluster, each, delayMs),
+    );
+    // Every other time the slow hosts also have to elect a master.
+    if (fault.choice >= 0.65) host.server.crash('fault');
+    return () => {
+      for (const end of ends) end();
     };
   },
   'connections-full': (_cluster, host) => {

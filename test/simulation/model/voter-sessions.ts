@@ -3,9 +3,10 @@
 import type { Command, NoticeCheck } from '../../../src/core/model/effects.js';
 import type { Answer } from '../../../src/core/model/events.js';
 import type { LinkFailure, Registry } from '../../../src/core/model/types.js';
-import { fencedStates, loginTimeoutMs, pollTimeoutMs } from '../../../src/core/model/types.js';
+import { fencedStates, leaseMarginMs, loginTimeoutMs, pollTimeoutMs } from '../../../src/core/model/types.js';
 import type { Emit, SessionRequest, VoterSessions } from '../../../src/ports.js';
 import { withMemory } from '../../../src/postgres/voting/poll.js';
+import { renewsByStatement } from '../../../src/postgres/voting/voter-sessions.js';
 import { changesElsewhere, sendApart } from '../mutations/late-statements.js';
 import { answerAtOnce, runCommand } from './backend.js';
 import { StatementFailure } from './committing.js';
@@ -22,7 +23,11 @@ interface Pending {
   readonly command: Command;
   readonly timeoutMs: number;
   readonly noticeCheck: NoticeCheck;
-  readonly dueAt: number;
+  dueAt: number;
+  /** When the present statement was sent, by the worker's clock. */
+  sentAt: number;
+  /** From then on, each answered statement renews the vote. */
+  readonly slowAt: number;
   readonly couldTakeOver: boolean;
   steps: ReturnType<typeof runCommand> | null;
   /** The check ahead of the command found a notice. */
@@ -51,6 +56,7 @@ class VoterSession {
   /** The server's last answer, on its way to the worker. */
   #answer: Answer | null = null;
   #underNotice: boolean | undefined;
+  #lastCommandAt = 0;
   /** When to check next whether the answer is overdue. */
   #checkAt = Number.POSITIVE_INFINITY;
 
@@ -70,7 +76,9 @@ class VoterSession {
   }
 
   begin(id: number, command: Command, timeoutMs: number, noticeCheck: NoticeCheck): void {
-    const { world, clock } = this.#host;
+    const { world, clock, settings } = this.#host;
+    const sentAt = clock.monotonicMs();
+    const renews = this.server === this.#host.server && renewsByStatement(this.#model.state, command);
     const dueAt = world.now + timeoutMs / clock.rate;
     this.pending = {
       id,
@@ -78,10 +86,13 @@ class VoterSession {
       timeoutMs,
       noticeCheck,
       dueAt,
+      sentAt,
+      slowAt: renews ? this.#lastCommandAt + leaseMarginMs(settings) : Number.POSITIVE_INFINITY,
       couldTakeOver: this.#model.couldTakeOver,
       steps: null,
       wasFound: false,
     };
+    this.#lastCommandAt = sentAt;
     this.#watch(dueAt);
     this.connection.send(0, this.#arrive);
   }
@@ -183,12 +194,23 @@ class VoterSession {
   readonly #take = () => {
     if (this.ended || this.pending === null) return;
     const answer = this.#answer;
-    if (answer === null) return this.connection.send(0, this.#arrive);
+    if (answer === null) return this.#sendNext(this.pending);
     const { id } = this.pending;
     this.pending = null;
     this.#answer = null;
     this.#model.emit({ kind: 'answer', voter: this.voter, id, answer, underNotice: this.#underNotice });
   };
+
+  #sendNext(pending: Pending): void {
+    const { world, clock } = this.#host;
+    const { id, sentAt } = pending;
+    pending.sentAt = clock.monotonicMs();
+    if (pending.sentAt >= pending.slowAt) {
+      pending.dueAt = world.now + pending.timeoutMs / clock.rate;
+      this.#model.emit({ kind: 'statement-answered', id, sentAt });
+    }
+    if (!this.ended) this.connection.send(0, this.#arrive);
+  }
 }
 
 export class SessionsModel implements VoterSessions {
@@ -202,6 +224,7 @@ export class SessionsModel implements VoterSessions {
     this.emit = emit;
   }
 
+  state = '';
   /** Every session on a node shows this from its next poll on. A witness does not report it. */
   fenced = false;
   rejoining = false;
@@ -226,6 +249,7 @@ export class SessionsModel implements VoterSessions {
   }
 
   setState(state: string, _isOverloaded: boolean, couldTakeOver: boolean): void {
+    this.state = state;
     this.couldTakeOver = couldTakeOver;
     this.fenced = fencedStates.includes(state);
     this.isOfStandby = state.startsWith('standby:');

@@ -20,6 +20,7 @@ import {
 } from '../faults/operators.js';
 import { asPair, drawPowerSwitches } from '../faults/pairs.js';
 import { withPermitFaults } from '../faults/permit-plan.js';
+import { withSlowHosts } from '../faults/slow-plan.js';
 import { bringBack } from '../faults/witness-faults.js';
 import { withZoneFaults, withZones } from '../faults/zone-faults.js';
 import { type Cluster, Cluster as ClusterClass, type Topology } from '../model/cluster.js';
@@ -154,7 +155,8 @@ export function run(options: RunOptions): RunResult {
   const drawn = options.faults ?? planFaults(random, { ...planFor(random, topology), ...options.plan });
   const zoned = topology.zones === undefined ? drawn : withZoneFaults(drawn, new Random(seed, 63));
   const isDrawn = options.topology === undefined && options.faults === undefined;
-  const planned = isDrawn ? withPermitFaults(zoned, topology, new Random(seed, 100)) : zoned;
+  const lasting = isDrawn ? withPermitFaults(zoned, topology, new Random(seed, 100)) : zoned;
+  const planned = isDrawn ? withSlowHosts(lasting, failoverMs, new Random(seed, 128)) : lasting;
   const last = Math.max(faultsFrom, ...planned.filter(({ ambush }) => ambush === null).map(({ at }) => at));
   const until = last + random.between(0, 3) * failoverMs;
   const only = options.only === undefined ? null : new Set(options.only);

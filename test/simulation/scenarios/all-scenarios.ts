@@ -98,6 +98,7 @@ import { reconnectingTarget } from './liveness/reconnecting-target.js';
 import { removedNodes } from './liveness/removed-nodes.js';
 import { restingWorkers } from './liveness/resting-workers.js';
 import { secondFaults } from './liveness/second-faults.js';
+import { slowHosts } from './liveness/slow-hosts.js';
 import { slowRecovery } from './liveness/slow-recovery.js';
 import { sparedMasters } from './liveness/spared-masters.js';
 import { starvedInPause } from './liveness/starved-in-pause.js';
@@ -212,6 +213,7 @@ export const scenariosByFolder: Readonly<Record<string, readonly Scenario[]>> = 
     ...fenceReports,
     ...hungServers,
     ...busyServers,
+    ...slowHosts,
     ...restingWorkers,
     ...sparedMasters,
     ...starvedInPause,
