@@ -35,6 +35,8 @@ export interface WriterOptions {
    * timeout.
    */
   readonly maxWaitMs?: number;
+  /** The same for a login, and for the check of whether a server is writable. */
+  readonly connectTimeoutMs?: number;
   /**
    * Multiplies both pauses, except after `hurry` and at the start of a session. A write costs CPU time on
    * every server, and only the writes around a fault can expose one.
@@ -44,12 +46,11 @@ export interface WriterOptions {
 
 export const writesTable = 'pgkeeper_writes';
 const idsPerWriter = 100_000_000;
-const connectTimeoutMs = 1000;
 /**
  * Pause after a failed connection. Every attempt forks a process, which would keep a stopping server busy.
  */
 const refusedPauseMs = 200;
-const defaults = { pollMs: 10, maxWaitMs: 1000, slowdown: 1 };
+const defaults = { pollMs: 10, maxWaitMs: 1000, connectTimeoutMs: 1000, slowdown: 1 };
 /** The length of the full pace after `hurry`. */
 const hurryMs = 1000;
 
@@ -174,7 +175,7 @@ export class Writer {
             client.query<{ writable: boolean; start: string }>(
               'select not pg_is_in_recovery() as writable, pg_postmaster_start_time()::text as start',
             ),
-            connectTimeoutMs,
+            this.#options.connectTimeoutMs,
           );
           if (rows[0]?.writable === true) return { server, serverStart: rows[0].start, client };
           await this.#pause(this.#options.pollMs);
@@ -194,7 +195,7 @@ export class Writer {
       port: server.port,
       user: 'postgres',
       database: 'postgres',
-      connectionTimeoutMillis: connectTimeoutMs,
+      connectionTimeoutMillis: this.#options.connectTimeoutMs,
       application_name: 'writer',
     });
     client.on('error', () => undefined);

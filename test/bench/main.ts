@@ -7,6 +7,7 @@ import { readArguments, wrongUsage } from '#arguments';
 import { findPostgres } from '../../src/process/find-postgres.js';
 import { messageOf } from '../../src/text/error-text.js';
 import { whyNoApplications } from '../support/applications/scene.js';
+import { whyNoQuota } from '../support/cpu-quota.js';
 import { gateFolder, whyNoGate } from '../support/gate-module.js';
 import { whyNoHosts } from '../support/hosts.js';
 import { whyNoEviction } from '../support/page-cache.js';
@@ -36,6 +37,7 @@ import { measureSecondFaults } from './second-faults.js';
 import { measureSessions, sessionCases } from './sessions.js';
 import { Site } from './site.js';
 import { measureBackup, measureSizes } from './size.js';
+import { measureStarved } from './starved.js';
 import { measureStatements } from './statements.js';
 import { measureSubscription } from './subscription.js';
 import { measureManyTables, measureUpgrade } from './upgrade.js';
@@ -62,6 +64,7 @@ const cases = {
   },
   second: { runs: 2, what: 'the master is lost while another node needs a rewind or a copy; needs root' },
   random: { runs: 1, what: 'a random fault or repair every 1 to 6 s for 3 minutes; needs root' },
+  starved: { runs: 3, what: 'a crash with 4 % of a core for each of three hosts; needs root' },
   gate: { runs: 8, what: 'a crash and pgbench with the commit gate, against the same without it' },
   subscription: { runs: 5, what: "a subscription's small transactions with the commit gate, against none" },
   release: { runs: 8, what: 'a crash and pgbench with the commit gate, against the last release' },
@@ -239,6 +242,11 @@ await run(
   () => whyNoHosts() ?? whyNoSlowLinks(),
 );
 await run(['second'], (runs) => measureSecondFaults(site, runs), whyNoHosts);
+await run(
+  ['starved'],
+  (runs) => measureStarved(site, runs),
+  () => whyNoQuota() ?? (gateFolder(installation) === null ? whyNoGate : null),
+);
 const seed = Number(values.seed ?? randomInt(1, 1_000_000));
 await run(['random'], (runs) => measureRandomFaults(site, seed, runs), whyNoHosts);
 await run(

@@ -35,7 +35,7 @@ export async function withQuota<T>(
   during: () => Promise<T>,
   isFavoured = false,
 ): Promise<T> {
-  const folder = join(parent, `pgkeeper-quota-${process.pid}`);
+  const folder = join(parent, `pgkeeper-quota-${process.pid}-${node.name}`);
   mkdirSync(folder);
   try {
     writeFileSync(join(folder, 'cpu.cfs_quota_us'), String(cores * 100_000));
@@ -51,4 +51,14 @@ export async function withQuota<T>(
       return true;
     });
   }
+}
+
+/** Each node gets a limit of its own. */
+export function withQuotas<T>(
+  nodes: readonly TestNode[],
+  cores: number,
+  during: () => Promise<T>,
+): Promise<T> {
+  const [first, ...others] = nodes;
+  return first === undefined ? during() : withQuota(first, cores, () => withQuotas(others, cores, during));
 }
