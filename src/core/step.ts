@@ -39,7 +39,11 @@ import {
   seenSince,
 } from './links/links.js';
 import { ingestLocalClusterState } from './links/local-cluster-state.js';
+
+import { trackPatience } from './links/patience.js';
+
 import { isAtRest, sendRestingHeartbeats, skipsDecisions, trackRest } from './links/rest.js';
+
 import { postponesLogin, trackDelays } from './links/starvation.js';
 import { due, isIdle, newTurn, note, send, type Turn, wake } from './links/turn.js';
 import type { KeeperEvent } from './model/events.js';
@@ -76,6 +80,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   if (now - k.now > k.settings.leaseTtlMs) k.awakeSince = now;
   k.now = now;
   trackDelays(k);
+  trackPatience(k);
   // A gap in the lease must be seen before a new vote closes it.
   trackTieBreak(k);
   trackLateness(k);
