@@ -86,6 +86,7 @@ export function step(k: Keeper, event: KeeperEvent, now: number): Turn {
   trackLateness(k);
   const turn = newTurn();
   const arrived = ingest(k, turn, event);
+  // The renewals of a step without decisions count too.
   if (isAtRest(k)) watchRenewals(k, turn, event);
   trackRest(k, turn, event, arrived);
   if (skipsDecisions(k, turn, event, arrived)) turn.isHeartbeat = true;

@@ -14,13 +14,16 @@ export interface Request {
   readonly serverState: string | undefined;
 }
 
-const requestLine =
-  /^([A-Z]+)[ \t]+(?:https?:\/\/[^/?#\s]*)?([^?#;\s]*)[^?#\s]*(?:\?([^#\s]*))?\S*(?:[ \t]+HTTP\/\d\.\d)?[ \t]*(?:\r?\n|$)/;
+/** No two neighbouring parts may match the same characters, or a long bad line would keep the worker busy for minutes. */
+const requestLine = /^([A-Z]+)[ \t]+(\S+)(?:[ \t]+HTTP\/\d\.\d)?[ \t]*(?:\r?\n|$)/;
+/** It matches every text at the first try. */
+const pathAndQuery = /^(?:https?:\/\/[^/?#]*)?([^?#;]*)[^?#]*(?:\?([^#]*))?/i;
 
 /** Null if the first line is no request. In a path, several slashes count as one, and a last one as none. */
 export function parseHead(head: string): Request | null {
-  const [, method, path = '', query = ''] = requestLine.exec(head.trim()) ?? [];
+  const [, method, target = ''] = requestLine.exec(head.trim()) ?? [];
   if (method === undefined) return null;
+  const [, path = '', query = ''] = pathAndQuery.exec(target) ?? [];
   return {
     method,
     path: `/${path.split('/').filter(Boolean).join('/')}`,

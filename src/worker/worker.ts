@@ -372,8 +372,9 @@ export class Worker {
     return isSpared(this.#keeper);
   }
 
+  /** The lease needs all CPU time: that of a starved master, or the one that slow hosts are trying to elect. */
   isStarved(): boolean {
-    return isStarvedMaster(this.#keeper);
+    return isStarvedMaster(this.#keeper) || this.#keeper.patience.factor > 1;
   }
 
   isAtRest(): boolean {

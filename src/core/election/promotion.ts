@@ -7,7 +7,7 @@
 import { nowhereConninfo } from '../detection/following.js';
 import { formatLsn } from '../formats/lsn.js';
 import { ballotText, type Origin } from '../history/ballot.js';
-import { unfinishedOf } from '../history/ranking.js';
+import { isAskedToPromote, unfinishedOf } from '../history/ranking.js';
 import { mayStartFencing } from '../lease/fencing-window.js';
 import { hasLease, heldVoters, isForced, neededVotes } from '../lease/lease.js';
 import { areTwoNodes } from '../lease/two-nodes.js';
@@ -164,8 +164,13 @@ function stepPromote(k: Keeper, turn: Turn, e: Election): void {
     }
     observe(k, turn, own, 3, { kind: 'writable' });
     // The session ended with its vote, perhaps before pg_promote. Only the holder of that vote may ask again.
-    const isInDoubt = own.openedAt > e.phaseAt && !e.sent.has('promote answered');
-    if (isInDoubt && due(k, turn, own.openedAt + failoverTimeMs(k.settings)))
+    // The reload that shows the request comes after pg_promote.
+    const isLost =
+      own.openedAt > e.phaseAt &&
+      seenSince(own, own.openedAt) &&
+      own.observation !== null &&
+      !isAskedToPromote(own.observation);
+    if (isLost && due(k, turn, own.openedAt + stretched(k, failoverTimeMs(k.settings))))
       fail(k, turn, 'the local server did not answer the request to promote, and is still in recovery');
     else if (due(k, turn, e.phaseAt + promoteTimeoutMs))
       fail(k, turn, `still in recovery after ${promoteTimeoutMs} ms`);
@@ -293,7 +298,6 @@ export function ingestPromotion(
   }
   if (arrived === null || arrived.voter !== k.settings.name) return;
   const { answer, command } = arrived;
-  if (command.kind === 'promote') e.sent.add('promote answered');
   if (answer.kind === 'desired-sync') {
     e.file = configuredNames(k, answer.file);
     e.desiredSyncRead = true;

@@ -13,6 +13,8 @@ import { alignedMs, due, send, type Turn, wake } from './turn.js';
 
 /** The share of T that an observation may be old. Whether a standby could take over depends on polls of the last T / 2. */
 const maxAgeShare = 0.45;
+/** However long T is. */
+const commandWaitMs = 2000;
 
 export function isAtRest(k: Keeper): boolean {
   return k.now - k.disturbedAt >= failoverTimeMs(k.settings);
@@ -85,16 +87,18 @@ function isLinkQuiet(k: Keeper, link: Link, isMaster: boolean): boolean {
 export function sendRestingHeartbeats(k: Keeper, turn: Turn): void {
   const [isMaster, master] = [k.role.kind === 'master', masterLink(k)];
   for (const link of k.links.values()) {
+    const isPeer = !isMaster && link !== k.own && link !== master;
     const showsStreams = isMaster && link === k.own;
-    const [since, everyMs] = showsStreams
-      ? [link.observedAt, streamPollMs(k)]
-      : [link.lastAlive, heartbeatMs(k)];
+    // A standby's jobs learn of a command by a glance.
+    const limitMs = isMaster || isPeer ? Number.POSITIVE_INFINITY : commandWaitMs;
+    const since = showsStreams ? link.observedAt : link.lastAlive;
+    const everyMs = showsStreams ? streamPollMs(k) : Math.min(heartbeatMs(k), limitMs);
     if (!due(k, turn, since + alignedMs(since, everyMs))) continue;
     wake(k, turn, k.now + alignedMs(k.now, everyMs));
-    if (showsStreams || k.now + everyMs - link.observedAt > maxAgeShare * failoverTimeMs(k.settings))
+    const maxAgeMs = Math.min(maxAgeShare * failoverTimeMs(k.settings), limitMs + everyMs / 2);
+    if (showsStreams || k.now + everyMs - link.observedAt > maxAgeMs)
       send(k, turn, link, { kind: 'observe', isGlance: true });
-    else if (isMaster || link === k.own || link === master)
-      send(k, turn, link, { kind: 'renew', isPing: link.vote === null });
+    else if (!isPeer) send(k, turn, link, { kind: 'renew', isPing: link.vote === null });
   }
 }
 

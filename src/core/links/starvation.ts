@@ -28,9 +28,8 @@ export function isStarved({ delays }: Keeper): boolean {
   return delays.sumMs >= starvedFromMs;
 }
 
-/** Also any slow node while there is no master (patience.ts), because the promotion must fit into the same lease. */
 export function isStarvedMaster(k: Keeper): boolean {
-  return k.patience.factor > 1 || (k.role.kind === 'master' && k.role.handover === null && isStarved(k));
+  return k.role.kind === 'master' && k.role.handover === null && isStarved(k);
 }
 
 /**

@@ -52,7 +52,6 @@ export type ElectionStep =
   | 'without hold'
   | 'end-sessions'
   | 'promote'
-  | 'promote answered'
   | 'epoch'
   | 'names';
 

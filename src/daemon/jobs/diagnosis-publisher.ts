@@ -37,6 +37,8 @@ const copyEveryMs = 4000;
 const stillCopyEveryMs = 12_000;
 /** A failover takes less. Until then, a standby's polls would only slow it down. */
 const waitForMasterMs = 3000;
+/** On starved hosts a poll takes seconds from the election. Without any, nobody would get an alert. */
+const slowElectionMs = 30_000;
 const newMasterPauseMs = 500;
 const pollAfterMs = { change: 300, settling: 5000, progress: 10_000, problem: 15_000, healthy: 60_000 };
 
@@ -87,7 +89,7 @@ export class DiagnosisPublisher {
     const isUp = view.nodes > 0 && worker.view().server !== null;
     if (!isUp || view.masterLeaves || !(isMaster || hasViews())) return this.#withdraw('idle');
     // The timeouts of a starved worker's poll would mean nothing. Its last diagnosis stands until it expires.
-    if (worker.isStarved()) return 'idle';
+    if (worker.isStarved() && worker.isMaster()) return 'idle';
     if (this.#masterSince !== null) return now - this.#masterSince < newMasterPauseMs ? 'busy' : this.#poll();
     if (isCalm && !isMaster && (await this.#copy())) {
       this.#uncopiedSince = null;
@@ -95,7 +97,10 @@ export class DiagnosisPublisher {
       return 'idle';
     }
     this.#uncopiedSince ??= now;
-    return now - this.#uncopiedSince < waitForMasterMs ? this.#withdraw('busy') : this.#poll();
+    if (!worker.isStarved())
+      return now - this.#uncopiedSince < waitForMasterMs ? this.#withdraw('busy') : this.#poll();
+    if (now - (this.#polled?.at ?? this.#uncopiedSince) >= slowElectionMs) return this.#poll();
+    return this.#polled === null ? this.#withdraw('idle') : 'idle';
   }
 
   /** This worker's own report has changed without an event. */

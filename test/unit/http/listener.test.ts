@@ -75,6 +75,8 @@ test('malformed and huge requests are refused, and the listener goes on', async 
   const { address, seen } = await started(context);
   for (const bytes of ['hello\r\n\r\n', '\u0000\u00ff\r\n\r\n', 'GET /open a HTTP/1.1\r\n\r\n'])
     assert.equal((await exchange(address, bytes)).status, 400, bytes);
+  for (const long of [`/${'a'.repeat(8000)} b`, `http://${'a'.repeat(8000)} b`, `/a${' '.repeat(8000)}b`])
+    assert.equal((await exchange(address, requestText(long))).status, 400);
   const huge = requestText('/open', 'GET', `X: ${'a'.repeat(limits.headBytes)}`);
   assert.equal((await exchange(address, huge)).status, 431);
   assert.equal((await exchange(address, 'CONNECT test:1 HTTP/1.1\r\n\r\n')).status, 405);

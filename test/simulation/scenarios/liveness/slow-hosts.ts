@@ -64,8 +64,8 @@ export const slowHosts: readonly Scenario[] = [
       mustServe(stage, 30_000);
     },
     without: {
-      rule: 'an unanswered request to promote gets only T',
-      replacements: one('core/election/promotion.js', 'isInDoubt &&', 'false &&'),
+      rule: 'a request to promote that the server does not show gets only T',
+      replacements: one('core/election/promotion.js', 'isLost &&', 'false &&'),
       shows: /promotion-failed/,
     },
   },
