@@ -12,7 +12,7 @@ export const mutationsOfPlannedWork: readonly Mutation[] = [
     ambushCodes: ['handing-over'],
     latencyMs: 60,
     operations: ['switchover', 'switchover-to'],
-    seeds: [58],
+    seeds: [12],
   },
   {
     name: 'clients that an earlier worker paused are not resumed',
