@@ -20,15 +20,13 @@ const cluster = new InstalledCluster({
 before(() => cluster.create());
 after(() => cluster.remove());
 
-/** The job `settings` would run every two seconds. */
+/** Only a standby's worker at rest sends an empty query. Its jobs are put off after one more run. */
 async function untilJobsRest() {
-  const sql = `select from pg_stat_activity
-    where application_name like 'pgkeeper T=%' and state_change < clock_timestamp() - interval '4 s'`;
-  const allRest = async () =>
-    (await Promise.all(cluster.nodes.map(({ server }) => server.poll(sql)))).every(
-      (rows) => rows.length === 1,
-    );
-  await until('the jobs of all workers rest', allRest, 90_000, 500);
+  for (const { name, server } of cluster.nodes.slice(1)) {
+    const sql = `select from pg_stat_activity where application_name = 'pgk standby:connected ${name}' and query = ''`;
+    await until(`the worker of ${name} rests`, async () => (await server.poll(sql)).length > 0, 60_000, 300);
+  }
+  await delay(3000);
 }
 
 cluster.step('a reload by hand reaches the worker within the ten seconds of the manual', async () => {
