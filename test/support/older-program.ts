@@ -13,11 +13,11 @@ export function olderProgram(major: number): RemovableProgram {
   const path = join(dist, 'main.js');
   let text = readFileSync(path, 'utf8');
   for (const [pattern, replacement] of [
-    [/\bnewestMajor = \d+;/, `newestMajor = ${major - 1};`],
-    [/function controlLayoutOf\(\w+\) \{/, '$& return null;'],
-    [/function walFormatOf\(.*\) \{/, '$& return null;'],
+    [/\bnewestMajor=\s*\d+/, `newestMajor=${major - 1}`],
+    [/function controlLayoutOf\([^)]*\)\s*\{/, '$& return null;'],
+    [/function walFormatOf\([^)]*\)\s*\{/, '$& return null;'],
   ] as const) {
-    assert.match(text, pattern);
+    assert.ok(pattern.test(text), `the bundle lacks ${pattern}`);
     text = text.replace(pattern, replacement);
   }
   writeFileSync(path, text);
