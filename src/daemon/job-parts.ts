@@ -205,7 +205,7 @@ export function partsOf(options: JobOptions, upkeepSoon: () => void): Parts {
     // A turn must not run inside a job: the scheduler would catch the error of a broken invariant.
     note: (note: Note) => queueMicrotask(() => worker.note(note)),
     onTakeOver: (registry: Registry) => queueMicrotask(() => options.onTakeOver(registry)),
-    masterConninfo: () => worker.conninfoOf(worker.view().master ?? ''),
+    masterConninfo: () => worker.conninfoOf(worker.registry?.master ?? ''),
   };
   const restartChecks = {
     whyNoRestart: () => control.whyNoRestart(),

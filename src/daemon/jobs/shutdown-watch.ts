@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import type pg from 'pg';
+import { memoize } from '../../core/formats/memoize.js';
 import { pauseOf } from '../../core/model/plan.js';
 import type { Note } from '../../core/model/reasons.js';
 import type { Registry } from '../../core/model/types.js';
@@ -179,14 +180,14 @@ const actions = {
 } as const;
 
 /** Empty for a conninfo with which no session can have been opened. */
-function addressesOf(conninfo: string): readonly string[] {
+const addressesOf = memoize((conninfo): readonly string[] => {
   try {
     return [addressKeyOf(parseTarget(conninfo))];
   } catch (error) {
     if (error instanceof ConninfoError) return [];
     throw error;
   }
-}
+});
 
 async function hasClients(client: pg.Client): Promise<boolean> {
   return (await queryWithTimeout(client, clientsSql, [], timeoutMs)).rows.length > 0;

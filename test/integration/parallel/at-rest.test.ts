@@ -1,6 +1,8 @@
 /** Workers at rest put off their jobs. A command, a reload and a failover still find them ready. */
 
 import assert from 'node:assert/strict';
+import { appendFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { stillMs } from '../../../src/jobs/feature.js';
@@ -32,7 +34,7 @@ async function untilJobsRest() {
 cluster.step('a reload by hand reaches the worker within the ten seconds of the manual', async () => {
   await untilJobsRest();
   const { server } = cluster.node('n2');
-  await server.query('alter system set pg_keeper.priority = 77');
+  appendFileSync(join(server.dataDirectory, 'postgresql.conf'), 'pg_keeper.priority = 77\n');
   await server.query('select pg_reload_conf()');
   const sql = `select from pg_stat_activity where application_name like 'pgkeeper T=% priority=77 %'`;
   await until('the worker shows the new priority', async () => (await server.poll(sql)).length > 0, 10_000);
