@@ -156,6 +156,18 @@ test('explain names no successor that its own trial has found unfit', () => {
   assert.match(text, /n2: not promoted, needs n3/);
 });
 
+test('on starved hosts, explain advises more CPU time first, and promises no outage time', () => {
+  const n3 = { poll: { overloaded: [{ node: 'n3', state: parseState('standby:connected') }] } };
+  const lost = { failure: gone };
+  assert.match(
+    explained(clusterOf({ n1: lost, n2: lost, n3 })).way_out ?? '',
+    /^first give the hosts more CPU time.*\nbring back the missing servers/,
+  );
+  assert.match(explained(clusterOf({ n1: lost, n2: lost })).way_out ?? '', /^bring back the missing servers/);
+  assert.equal(explained(clusterOf({ n1: lost, n3 })).outage, null);
+  assert.notEqual(explained(clusterOf({ n1: lost })).outage, null);
+});
+
 test('a finding adds no refusal or question to failover', () => {
   const cluster = clusterOf({ n1: { failure: gone }, n2: refusedBy('n3'), n3: refusedBy('n2') });
   const { blockers, needs_acceptance } = predictFailover(cluster, cluster.nodes[1] ?? assert.fail());
