@@ -24,7 +24,8 @@ after(() => cluster.remove());
 
 /** Only a standby's worker at rest sends an empty query. Its jobs are put off after one more run. */
 async function untilJobsRest() {
-  for (const { name, server } of cluster.nodes.slice(1)) {
+  const master = await cluster.master();
+  for (const { name, server } of cluster.nodes.filter((node) => node !== master)) {
     const sql = `select from pg_stat_activity where application_name = 'pgk standby:connected ${name}' and query = ''`;
     await until(`the worker of ${name} rests`, async () => (await server.poll(sql)).length > 0, 60_000, 300);
   }
@@ -53,8 +54,14 @@ cluster.step('commands need not wait for the jobs that were put off', async () =
   assert.notDeepEqual(await startOf(), old);
 });
 
+cluster.step('a switchover need not wait for them either', async () => {
+  await untilJobsRest();
+  await cluster.run(cluster.node('n1'), 'switchover', 'n2', '--timeout', `${stillMs / 1500}s`);
+  assert.equal((await cluster.master())?.name, 'n2');
+});
+
 cluster.step('a rest causes no event, and a crash ends it', async () => {
-  const master = cluster.node('n1');
+  const master = cluster.node('n2');
   await untilJobsRest();
   const since = Date.now();
   await delay(6000);
@@ -64,4 +71,16 @@ cluster.step('a rest causes no event, and a crash ends it', async () => {
   );
   master.server.kill();
   await cluster.untilMaster(master);
+});
+
+cluster.step('a reload by hand reaches the worker of the master that crashed', async () => {
+  const { server, worker } = cluster.node('n2');
+  await until(
+    'n2 is back as a standby',
+    async () => (await server.poll('select where pg_is_in_recovery()')).length > 0,
+    60_000,
+  );
+  await server.query('alter system set pg_keeper.keepalive_count = 9');
+  await server.query('select pg_reload_conf()');
+  await until('the worker has the new settings', () => worker.log().includes('"keepaliveCount":9'), 10_000);
 });
