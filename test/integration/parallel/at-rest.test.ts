@@ -1,4 +1,4 @@
-/** Workers at rest put off their jobs. A command, a reload and a failover still find them ready. */
+/** Workers at rest poll less, and put off their jobs. A command, a reload, a shutdown and a crash still find them ready. */
 
 import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { after, before } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { stillMs } from '../../../src/jobs/feature.js';
+import type { TestNode } from '../../../src/testbed/cluster.js';
 import { until } from '../../../src/testbed/until.js';
 import { program } from '../../support/command-line.js';
 import { gateFolder, gateSettings, whyNoGate } from '../../support/gate-module.js';
@@ -22,13 +23,17 @@ const cluster = new InstalledCluster({
 before(() => cluster.create());
 after(() => cluster.remove());
 
-/** Only a standby's worker at rest sends an empty query. Its jobs are put off after one more run. */
+/** Only a standby's worker at rest sends an empty query. */
+async function isResting({ name, server }: TestNode) {
+  const sql = `select from pg_stat_activity where application_name = 'pgk standby:connected ${name}' and query = ''`;
+  return (await server.poll(sql)).length > 0;
+}
+
+/** The jobs are put off after one more run. */
 async function untilJobsRest() {
   const master = await cluster.master();
-  for (const { name, server } of cluster.nodes.filter((node) => node !== master)) {
-    const sql = `select from pg_stat_activity where application_name = 'pgk standby:connected ${name}' and query = ''`;
-    await until(`the worker of ${name} rests`, async () => (await server.poll(sql)).length > 0, 60_000, 300);
-  }
+  for (const node of cluster.nodes.filter((one) => one !== master))
+    await until(`the worker of ${node.name} rests`, () => isResting(node), 60_000, 300);
   await delay(3000);
 }
 
@@ -54,13 +59,27 @@ cluster.step('commands need not wait for the jobs that were put off', async () =
   assert.notDeepEqual(await startOf(), old);
 });
 
+cluster.step("a standby's smart shutdown is noticed, and ends the rest", async () => {
+  const [n2, n3] = [cluster.node('n2'), cluster.node('n3')];
+  await untilJobsRest();
+  n3.server.signalPostmaster('SIGTERM');
+  await until('the sessions of the workers do not keep n3 up', () => !n3.server.isRunning());
+  await delay(5000);
+  for (let sample = 0; sample < 10; sample++) {
+    assert.equal(await isResting(n2), false);
+    await delay(200);
+  }
+  await n3.server.start();
+  await cluster.untilSettled('n1');
+});
+
 cluster.step('a switchover need not wait for them either', async () => {
   await untilJobsRest();
   await cluster.run(cluster.node('n1'), 'switchover', 'n2', '--timeout', `${stillMs / 1500}s`);
   assert.equal((await cluster.master())?.name, 'n2');
 });
 
-cluster.step('a rest causes no event, and a crash ends it', async () => {
+cluster.step('a rest causes no event, and a crash in it loses nothing', async () => {
   const master = cluster.node('n2');
   await untilJobsRest();
   const since = Date.now();
@@ -69,8 +88,11 @@ cluster.step('a rest causes no event, and a crash ends it', async () => {
     cluster.nodes.flatMap(({ worker }) => worker.decisions(since).map(({ reason }) => reason)),
     [],
   );
+  await master.server.query('create table last_write as select 1 as id');
   master.server.kill();
-  await cluster.untilMaster(master);
+  const successor = await cluster.untilMaster(master);
+  assert.deepEqual(await successor.server.query('table last_write'), [{ id: 1 }]);
+  await untilJobsRest();
 });
 
 cluster.step('a reload by hand reaches the worker of the master that crashed', async () => {
