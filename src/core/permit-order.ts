@@ -25,9 +25,8 @@ export function permitOrder(k: Keeper): PermitOrder | undefined {
 /** Null unless the cluster state is established, and synchronous_standby_names is the value for it. */
 function termsOf(k: Keeper, m: Master): PermitTerms | null {
   const { registry, own, settings } = k;
-  if (registry?.version !== m.establishedVersion || m.change !== null || !seenSince(own, m.since))
-    return null;
-  const names = m.appliedNames;
+  if (registry === null || m.change !== null) return null;
+  const names = establishedNames(k, m, registry);
   if (names !== own.observation?.names || names === holdNames) return null;
   const { syncMembers, syncNeeded } = registry;
   const senders = syncMembers.flatMap((name) => m.verifiedSenders.get(name) ?? []);
@@ -40,6 +39,12 @@ function termsOf(k: Keeper, m: Master): PermitTerms | null {
     holdMs: Math.ceil(Math.max(failoverTimeMs(settings), settings.holdTimeMs ?? 0)),
     graceMs: Math.ceil(graceMs(k)),
   };
+}
+
+/** A starved master may lose its lease before it has established by itself what its election just did. */
+function establishedNames({ own }: Keeper, m: Master, { version }: Registry): string | null {
+  if (version === m.establishedVersion && seenSince(own, m.since)) return m.appliedNames;
+  return version === m.elected?.version ? m.elected.names : null;
 }
 
 /** More streams than any server has. */

@@ -45,14 +45,8 @@ export interface Explanation
   readonly warnings: readonly string[];
 }
 
-const slowHostsFix =
-  'first give the hosts more CPU time, and run this command again; a server that does not answer may only be slow';
-
 export function explanationOf(diagnosis: Diagnosis): Explanation {
   const { forecast } = diagnosis;
-  const findings = findingsFor('explain', diagnosis);
-  // Slow servers look lost, and no estimate of the outage holds for them.
-  const lacksCpu = findings.some(({ code }) => code === 'lacks-cpu');
   return {
     epoch: forecast.epoch,
     master: forecast.master,
@@ -63,16 +57,15 @@ export function explanationOf(diagnosis: Diagnosis): Explanation {
     why: forecast.why,
     places: forecast.places,
     blocked_by: forecast.blockers.map(({ text }) => text),
-    way_out:
-      lacksCpu && forecast.way_out !== null ? `${slowHostsFix}\n${forecast.way_out}` : forecast.way_out,
+    way_out: forecast.way_out,
     obstacles: forecast.obstacles.map(withMendKey),
     lagging: forecast.lagging && withMendKey(forecast.lagging),
     stale: forecast.stale && withMendKey(forecast.stale),
     votes: forecast.votes,
     commits: forecast.commits,
-    outage: lacksCpu ? null : forecast.outage,
+    outage: forecast.outage,
     unknown: forecast.unknown,
-    warnings: findings.map(warningText),
+    warnings: findingsFor('explain', diagnosis).map(warningText),
   };
 }
 

@@ -64,6 +64,7 @@ export function startElection(
     sent: new Set(),
     sentTo: { pointed: new Set(), stopped: new Set(), resumed: new Set(), slotless: new Set() },
     writtenLsn: null,
+    writtenVersion: -1,
     flushedAt: null,
     sync: null,
     judgedBy: null,

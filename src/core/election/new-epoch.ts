@@ -12,6 +12,7 @@ import { outvotedBy } from '../lease/outvoted.js';
 import { clusterStateInForce, writeToWitnesses } from '../lease/witness.js';
 import { linkOf, observe, ownLink, seenSince, voterNamed, votersOf } from '../links/links.js';
 import { stretched } from '../links/patience.js';
+import { isStarved } from '../links/starvation.js';
 import { due, note, send, type Turn } from '../links/turn.js';
 import type { Command, SyncState } from '../model/effects.js';
 import type { Election } from '../model/election-state.js';
@@ -350,8 +351,15 @@ function isFencedNode(k: Keeper, voter: Voter): boolean {
   return !streamsFrom(observation, self) && canSpare(k, voter);
 }
 
+/** A permit needs a poll of each standby that began after the local server listed its WAL sender. */
+function pollForFirstPermit(k: Keeper, turn: Turn, e: Election): void {
+  for (const link of [...e.frozen].flatMap((name) => linkOf(k, name) ?? []))
+    if (!seenSince(link, k.own.observationDoneAt)) observe(k, turn, link, 0);
+}
+
 export function stepNames(k: Keeper, turn: Turn, e: Election): void {
   const { registry } = k;
+  if (isStarved(k)) pollForFirstPermit(k, turn, e);
   if (registry === null || e.sync === null || e.sent.has('names')) return;
   // With sync off, the value in the operator's files applies. It may be a desired configuration that the
   // cluster state does not record yet.

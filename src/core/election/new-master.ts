@@ -6,6 +6,7 @@ import type { Election } from '../model/election-state.js';
 import type { Master } from '../model/master-state.js';
 import { isPaused } from '../model/plan.js';
 import type { Keeper } from '../model/state.js';
+import { takeOverSenders } from '../replication/foreign-senders.js';
 import { describeSync } from '../replication/sync-plan.js';
 
 export function newMaster(
@@ -33,6 +34,7 @@ export function newMaster(
     establishedVersion: -1,
     establishedLsn: noLsn,
     establishedVoters: '',
+    elected: null,
     pending: null,
     desiredSyncInFile,
     neededByZones: 0,
@@ -115,6 +117,10 @@ export function enterMaster(k: Keeper, turn: Turn, e: Election): void {
   // whatever the last observations of the other voters show (altered-names.ts).
   const names = e.sync?.wished === 0 ? '' : (k.own.observation?.names ?? null);
   k.safeNames = e.keepEpoch ? null : names;
+  if (k.safeNames !== null) {
+    k.role.elected = { version: e.writtenVersion, names: k.safeNames };
+    takeOverSenders(k, turn, k.role, e.frozen);
+  }
   if (promoted) {
     k.role.commandRuns = true;
     const newMasterName = k.settings.name;

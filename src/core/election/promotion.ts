@@ -321,6 +321,7 @@ export function ingestPromotion(
   if (answer.kind === 'proven') e.holdProven = answer.proven;
   if (answer.kind === 'written' && (e.phase === 'epoch' || e.phase === 'establish')) {
     e.writtenLsn = answer.lsn;
+    e.writtenVersion = answer.registry.version;
     e.flushedAt = null;
     if (e.phase === 'epoch') enterPhase(k, e, 'establish');
   } else if (command.kind === 'set-names' && answer.kind === 'busy') {

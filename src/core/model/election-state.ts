@@ -135,8 +135,9 @@ export interface Election extends Confirmation {
    * resume replay; told to stream without their slot.
    */
   readonly sentTo: Readonly<Record<'pointed' | 'stopped' | 'resumed' | 'slotless', Set<string>>>;
-  /** The WAL position of the new epoch's cluster state. Set each time that write returns. */
+  /** The WAL position and the version of the new epoch's cluster state. Set each time that write returns. */
   writtenLsn: Lsn | null;
+  writtenVersion: number;
   /** The synchronous set of the new epoch. Chosen before the write, and again if members are left out. */
   sync: SyncState | null;
   /**

@@ -41,6 +41,8 @@ export interface Master {
   establishedLsn: Lsn;
   /** The voters of that version, as text; '' = none yet. */
   establishedVoters: string;
+  /** The version that the election has established, and the synchronous_standby_names that it has set for it. */
+  elected: { readonly version: number; readonly names: string } | null;
   /** A newer version on the local server that has not reached a majority yet. */
   pending: PendingRow | null;
   /** synchronous_standby_names in the configuration files when last read; undefined = not read yet. */
@@ -146,6 +148,11 @@ export interface Sender {
   checkedIn: number | null;
   /** When the node's server first showed no WAL receiver. */
   deniedAt: number | null;
+  /**
+   * The election saw the node stream from here before this sender was listed. So no later poll of the local server has to
+   * show that the node has not just connected beside a copy.
+   */
+  isRepointed: boolean;
   /** At its last poll the node had a WAL receiver, and all that this sender had confirmed. */
   isVerified: boolean;
   /** It does not lead to the node's WAL receiver. It leads to another server, or its connection is dead. */

@@ -30,7 +30,7 @@ export function ingestSenders(k: Keeper, turn: Turn, m: Master, { voter, sentAt,
   const link = linkOf(k, voter);
   if (link === undefined) return;
   if (link !== ownLink(k)) return checkSenders(k, turn, m, link, answer.observation, sentAt);
-  listSenders(k, m, answer.observation, sentAt);
+  listSenders(k, m, answer.observation, sentAt, k.now);
   for (const name of m.disputed) endDispute(k, turn, m, name);
   findSecondSenders(k, turn, m);
   rememberVerified(m);
@@ -38,15 +38,28 @@ export function ingestSenders(k: Keeper, turn: Turn, m: Master, { voter, sentAt,
     link.observation = { ...answer.observation, replication: trustedEntries(k, m, answer.observation) };
 }
 
+/** Begins with the last polls of the election, so that the first permit need not wait for new ones. */
+export function takeOverSenders(k: Keeper, turn: Turn, m: Master, repointed: ReadonlySet<string>): void {
+  const { observation, observedAt, observationDoneAt } = ownLink(k);
+  if (observation === null) return;
+  listSenders(k, m, observation, observedAt, observationDoneAt);
+  for (const sender of m.senders.values()) sender.isRepointed = repointed.has(sender.node);
+  for (const link of [...repointed].flatMap((name) => linkOf(k, name) ?? []))
+    if (link.observation !== null) checkSenders(k, turn, m, link, link.observation, link.observedAt);
+}
+
 /** A permit counts only these senders. Of two with one name, either may lead to a copy. */
+function remember(m: Master, sender: Sender): void {
+  const { node: name, entry } = sender;
+  const { pid } = entry;
+  if (pid === undefined || m.verifiedSenders.get(name)?.pid === pid) return;
+  if (!sender.isVerified || sender.isForeign || !hasNodesName(sender)) return;
+  const address = entry.address?.split(' ')[0] ?? null;
+  if (sendersNamed(m, name).length === 1) m.verifiedSenders.set(name, { name, pid, address });
+}
+
 function rememberVerified(m: Master): void {
-  for (const [pid, sender] of m.senders) {
-    const { node: name, entry } = sender;
-    const isKnown = m.verifiedSenders.get(name)?.pid === pid;
-    if (isKnown || !sender.isVerified || sender.isForeign || !hasNodesName(sender)) continue;
-    const address = entry.address?.split(' ')[0] ?? null;
-    if (sendersNamed(m, name).length === 1) m.verifiedSenders.set(name, { name, pid, address });
-  }
+  for (const sender of m.senders.values()) remember(m, sender);
   for (const [name, { pid }] of m.verifiedSenders)
     if (m.disputed.has(name) || m.senders.get(pid)?.isForeign === true) m.verifiedSenders.delete(name);
 }
@@ -64,7 +77,13 @@ function nodeOf(k: Keeper, { name, slot }: ReplicationRow): string | undefined {
 }
 
 /** A sender that reports no position is left out, because it confirms nothing. */
-function listSenders(k: Keeper, m: Master, observation: Observation, sentAt: number): void {
+function listSenders(
+  k: Keeper,
+  m: Master,
+  observation: Observation,
+  sentAt: number,
+  arrivedAt: number,
+): void {
   const listed = new Map<number, Sender>();
   for (const entry of observation.replication) {
     const { pid, flushLsn } = entry;
@@ -75,9 +94,10 @@ function listSenders(k: Keeper, m: Master, observation: Observation, sentAt: num
     const sender: Sender = known ?? {
       node,
       entry,
-      listedAt: k.now,
+      listedAt: arrivedAt,
       confirmedAfter: Number.NEGATIVE_INFINITY,
       unchecked: null,
+      isRepointed: false,
       isVerified: false,
       isForeign: false,
       endedAt: Number.NEGATIVE_INFINITY,
@@ -85,7 +105,7 @@ function listSenders(k: Keeper, m: Master, observation: Observation, sentAt: num
       checkedIn: null,
     };
     const hasConfirmed = known?.entry.flushLsn !== flushLsn && isOnThisHistory(entry);
-    if (hasConfirmed) sender.unchecked ??= { lsn: flushLsn, after: m.sendersAt, before: k.now };
+    if (hasConfirmed) sender.unchecked ??= { lsn: flushLsn, after: m.sendersAt, before: arrivedAt };
     if (hasConfirmed && known !== undefined) sender.confirmedAfter = m.sendersAt;
     // The sender has outlived a moment in which the node had no WAL receiver.
     if (sender.deniedAt !== null && sender.deniedAt <= sentAt) sender.isForeign = true;
@@ -120,6 +140,7 @@ function checkSenders(
     sender.unchecked = null;
     const lacksWal = unchecked !== null && observation.received < unchecked.lsn;
     sender.isVerified = receives && !lacksWal;
+    if (sender.isRepointed && !m.disputed.has(sender.node)) remember(m, sender);
     // A server shows less WAL after a restart, and while it switches to a new timeline.
     const isComparable = !receives || observation.timeline === ownLink(k).observation?.timeline;
     if (!lacksWal || !isComparable || unchecked.after < link.openedAt) continue;

@@ -15,7 +15,7 @@ import { outageOf } from './outage.js';
 import type { Rank } from './ranks.js';
 import { rankedNode, whyFirst } from './ranks.js';
 import { verdictOf } from './verdict.js';
-import { awaitsOperator, wayOutOf } from './way-out.js';
+import { awaitsOperator, slowHostsFix, wayOutOf } from './way-out.js';
 
 /** A reason why no node would be promoted. */
 export interface Blocker {
@@ -118,6 +118,9 @@ export function forecastOf(
     lagging?.fix ?? [],
     stale?.fix ?? [],
   ].flat();
+  // Slow servers look lost, and no estimate of the outage holds for them.
+  const lacksCpu = findings.some(({ code }) => code === 'lacks-cpu');
+  if (lacksCpu && waysOut.length > 0) waysOut.unshift(slowHostsFix);
   return {
     epoch: registry.epoch,
     master: registry.master,
@@ -144,7 +147,7 @@ export function forecastOf(
     stale,
     votes,
     commits,
-    outage: first === undefined ? null : outageOf(cluster, first, active.length),
+    outage: first === undefined || lacksCpu ? null : outageOf(cluster, first, active.length),
     unknown,
     firstWithoutObstacles: cleared.active[0]?.name ?? null,
   };

@@ -18,6 +18,9 @@ import type { Answered } from '../../polls/server-poll.js';
 import { missingCommitsText } from './missing-commits.js';
 import { neverPromoted } from './never-promoted.js';
 
+export const slowHostsFix =
+  'first give the hosts more CPU time, and look again; a server that does not answer may only be slow';
+
 /**
  * `first` is the best candidate. `waitsForLost` is true if there is no master and votes or commits are
  * missing. Returns null if the operator only has to wait.

@@ -42,6 +42,33 @@ export const slowHosts: readonly Scenario[] = [
     },
   },
   {
+    name: 'I37 the worker of a master that starved hosts have just elected gets no CPU time for 2 T',
+    why: 'its lease would lapse before it has a permit, and each new master would be fenced',
+    setting: installed(),
+    script(stage) {
+      stage.run(20_000);
+      const standbys = ['n2', 'n3'];
+      const ends = standbys.map((name) => starveHost(stage.cluster, stage.host(name), 450));
+      stage.powerOff('n1');
+      const next = stage.untilAnyMaster(standbys, 150_000);
+      const { incarnation } = stage.server(next);
+      stage.run(1200);
+      for (const end of ends) end();
+      stage.host(next).stallWorker();
+      stage.run(500);
+      stage.host(next).stallWorker();
+      stage.run(2 * failoverMs);
+      stage.host(next).resumeWorker(true);
+      mustServe(stage, 30_000);
+      stage.expect('the new master keeps its server', stage.server(next).incarnation === incarnation);
+    },
+    without: {
+      rule: 'the first permit rests on the polls of the election',
+      replacements: one('core/election/new-master.js', 'k.safeNames !== null', 'false'),
+      shows: /keeps its server/,
+    },
+  },
+  {
     name: 'L1 the session that asks for the promotion ends before pg_promote',
     why: 'the candidate keeps a majority without its own vote, and would wait five minutes for nothing',
     // With a short lease, the vote runs out before the command does.
