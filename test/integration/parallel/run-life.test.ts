@@ -232,7 +232,7 @@ describe('the life of a cluster of pgkeeper run', { concurrency: false, skip: wh
       assert.deepEqual(await Promise.all(cluster.nodes.map((node) => node.stop())), [0, 0, 0]);
       n1.emptyVolume();
       void n1.start();
-      await n1.shows(/may have data/);
+      await n1.shows(/has recorded that this cluster existed. Start a node that has the data/);
       for (const node of [n2, n3]) void node.start();
       await cluster.whole();
       for (const node of [n2, n3])
