@@ -62,7 +62,7 @@ cluster.step('commands need not wait for the jobs that were put off', async () =
 cluster.step("a standby's smart shutdown is noticed, and ends the rest", async () => {
   const [n2, n3] = [cluster.node('n2'), cluster.node('n3')];
   await untilJobsRest();
-  n3.server.signalPostmaster('SIGTERM');
+  n3.server.beginSmartShutdown();
   await until('the sessions of the workers do not keep n3 up', () => !n3.server.isRunning());
   await delay(5000);
   for (let sample = 0; sample < 10; sample++) {

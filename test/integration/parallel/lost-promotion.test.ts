@@ -1,9 +1,12 @@
 /** A candidate loses its own vote halfway through the command that promotes, and keeps a majority without it. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { closeSync, constants, openSync, rmSync, writeSync } from 'node:fs';
+import { closeSync, constants, openSync, readdirSync, readlinkSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { serverProcesses } from '../../../src/process/processes.js';
+import type { TestNode } from '../../../src/testbed/cluster.js';
+import { until } from '../../../src/testbed/until.js';
 import { FailoverCluster } from '../../support/failover-cluster.js';
 
 /** ALTER SYSTEM then hangs as on a stalled disk, because its temporary file is a full pipe. Returns the pipe. */
@@ -16,17 +19,23 @@ function blockAlterSystem(path: string): number {
   return pipe;
 }
 
+function hasOpened({ server }: TestNode, path: string): boolean {
+  return serverProcesses(server.dataDirectory).some(({ pid }) =>
+    readdirSync(`/proc/${pid}/fd`).some((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`) === path),
+  );
+}
+
 test('a request to promote that the server never got ends in a fence and another election', async () => {
-  // With so short a lease, the vote runs out before the command's own timeout.
   const five = await FailoverCluster.create({
     nodes: 5,
     syncNames: 'ANY 2 (n1, n2, n3, n4, n5)',
     keepaliveTime: '2s',
     keepaliveCount: 2,
-    settings: { 'pg_keeper.lease_ttl': '1s' },
-    settingsOf: Object.fromEntries(
-      ['n1', 'n3', 'n4', 'n5'].map((name) => [name, { 'pg_keeper.priority': '0' }]),
-    ),
+    settingsOf: {
+      ...Object.fromEntries(['n1', 'n3', 'n4', 'n5'].map((name) => [name, { 'pg_keeper.priority': '0' }])),
+      // With so short a lease, the vote runs out before the command's own timeout.
+      n2: { 'pg_keeper.lease_ttl': '1s' },
+    },
   });
   const [old, candidate] = [five.node('n1'), five.node('n2')];
   const path = join(candidate.server.dataDirectory, 'postgresql.auto.conf.tmp');
@@ -40,6 +49,7 @@ test('a request to promote that the server never got ends in a fence and another
     old.worker.killNow();
     old.server.kill();
     await candidate.worker.untilDecision('promoting', wall);
+    await until('ALTER SYSTEM has opened the pipe', () => hasOpened(candidate, path));
     rmSync(path);
     const { msg } = await candidate.worker.untilDecision('promotion-failed', wall, 60_000);
     assert.match(msg, /did not answer the request to promote/);
