@@ -164,6 +164,11 @@ test('on starved hosts, explain advises more CPU time first, and promises no out
     /^first give the hosts more CPU time.*\nbring back the missing servers/,
   );
   assert.match(explained(clusterOf({ n1: lost, n2: lost })).way_out ?? '', /^bring back the missing servers/);
+  const refused = explained(
+    clusterOf({ n1: lost, n2: refusedBy('n3'), n3: { poll: { ...refusedBy('n2').poll, ...n3.poll } } }),
+  );
+  assert.match(refused.warnings.join(), /too little CPU time/);
+  assert.doesNotMatch(refused.way_out ?? assert.fail('no advice'), /CPU/);
   assert.equal(explained(clusterOf({ n1: lost, n3 })).outage, null);
   assert.notEqual(explained(clusterOf({ n1: lost })).outage, null);
 });

@@ -111,16 +111,16 @@ export function forecastOf(
   const pending = masterAlive || blockers.length > 0 ? [] : ['no master is in sight yet'];
   const doubts = unknown.length > 0 ? [noSessionText(cluster, unknown)] : [...pending, ...verdict.doubts];
   const waitsForLost = !masterAlive && (lacksVotes(cleared) || !cleared.commits.satisfied);
+  // Slow servers look lost, and no estimate of the outage holds for them.
+  const lacksCpu = findings.some(({ code }) => code === 'lacks-cpu');
   const waysOut = [
+    lacksCpu && waitsForLost ? slowHostsFix : [],
     ...blocking.map(({ fix }) => fix),
     ...new Set(verdict.blocking.flatMap((one) => shortFix(one) ?? [])),
     wayOutOf(cluster, cleared.active[0]?.name, waitsForLost) ?? [],
     lagging?.fix ?? [],
     stale?.fix ?? [],
   ].flat();
-  // Slow servers look lost, and no estimate of the outage holds for them.
-  const lacksCpu = findings.some(({ code }) => code === 'lacks-cpu');
-  if (lacksCpu && waysOut.length > 0) waysOut.unshift(slowHostsFix);
   return {
     epoch: registry.epoch,
     master: registry.master,
