@@ -1,5 +1,6 @@
 /** I37: what a permit must not allow, and when it ends. */
 import { addWitness } from '../../faults/operators.js';
+import { starveHost } from '../../faults/process-faults.js';
 import type { GateModel } from '../../model/gate.js';
 import { acceptsAnyLoss } from '../4-epochs-move-forward/forced-failovers.js';
 import { copyStreamsAs } from '../6-no-lost-commit/copied-standbys.js';
@@ -66,6 +67,35 @@ export const permits: readonly Scenario[] = [
       isKilled(stage, soonMs);
     },
     without: inGate('a permit counts only verified senders', 'any-sender'),
+  },
+  {
+    name: 'I37 starved hosts elect a master, which is cut off together with a copy of its standby',
+    why: 'the first permit rests on the polls of the election, which show the copy beside the standby',
+    setting: installed(),
+    script(stage) {
+      stage.run(20_000);
+      const ends = standbys.map((name) => starveHost(stage.cluster, stage.host(name), 450));
+      stage.powerOff('n1');
+      const isPromoted = (name: string): boolean => stage.server(name).writable;
+      stage.until('a standby is promoted', () => standbys.some(isPromoted), 150_000);
+      const [next, other] = isPromoted('n2') ? (['n2', 'n3'] as const) : (['n3', 'n2'] as const);
+      stage.until(`${other} streams from it`, () => stage.server(next).senders.length > 0);
+      copyStreamsAs(stage, other, next, next);
+      stage.untilMaster(next);
+      stage.run(1200);
+      for (const end of ends) end();
+      stage.host(next).killWorker();
+      stage.run(failoverMs);
+      stage.isolate(next);
+      stage.writeAll();
+      stage.run(soonMs);
+      stage.expect('the new master is killed', !stage.server(next).writable);
+    },
+    without: {
+      rule: 'a permit counts neither of two senders with one name',
+      replacements: one('core/replication/foreign-senders.js', 'sendersNamed(m, name).length === 1', 'true'),
+      shows: /^S[124]: /,
+    },
   },
   {
     name: 'I37 five nodes with ANY 1: an operator accepts a loss while one standby stays with the master',

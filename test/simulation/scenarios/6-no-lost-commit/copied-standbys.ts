@@ -6,9 +6,9 @@ import { one, type Scenario } from '../scenario.js';
 import type { Stage } from '../stage.js';
 import { writeOften } from '../steps/cluster.js';
 
-/** The copy confirms whatever n1 sends. It is slower than the standbys, which keeps the gap before its discovery harmless. */
-export function copyStreamsAs(stage: Stage, name: string, host = name): void {
-  const master = stage.server('n1');
+/** The copy confirms whatever `from` sends. It is slower than the standbys, which keeps the gap before its discovery harmless. */
+export function copyStreamsAs(stage: Stage, name: string, host = name, from = 'n1'): void {
+  const master = stage.server(from);
   const connection = new Connection(master.around.network, stage.server(host).machine, master.machine);
   const receiver = {
     message: (_: unknown, lsn: number) => master.after(200, () => sender.confirm(lsn)),
