@@ -3,12 +3,13 @@ import { cpus, totalmem } from 'node:os';
 
 const usualFailoverTimeMs = 3000;
 
-/** The full run, in which the cases of a later run replace their earlier results. */
-export function withRerun(whole, later) {
+/** The full run, in which the cases of a later run replace their earlier results. That run had all cases of `wholeFiles`. */
+export function withRerun(whole, later, wholeFiles) {
   const byCase = new Map(
     [...whole.records, ...later.records].map((one) => [`${one.suite} ${one.name}`, one]),
   );
-  const ran = later.records.filter(({ measured }) => measured !== null).map(({ name }) => name);
+  const cases = later.records.filter(({ measured }) => measured !== null);
+  const ran = [...cases.map(({ name }) => name), ...wholeFiles];
   const passed = whole.failedTests.filter((name) => ran.includes(name) && !later.failedTests.includes(name));
   const failed = new Set([...whole.failedTests, ...later.failedTests]);
   return {

@@ -98,7 +98,10 @@ if (values.records !== undefined)
   writeFileSync(values.records, records.map((record) => `${JSON.stringify(record)}\n`).join(''));
 const minutes = Math.round((Date.now() - began) / minute);
 const present = { records, minutes, filesAtOnce, failedTests, knownFailures };
-const run = values.rerun ? withRerun(JSON.parse(readFileSync(lastRunPath, 'utf8')), present) : present;
+const wholeFiles = values.case === undefined ? jobs.map(({ title }) => title) : [];
+const run = values.rerun
+  ? withRerun(JSON.parse(readFileSync(lastRunPath, 'utf8')), present, wholeFiles)
+  : present;
 const page = renderPage(run.records, run);
 if ((isWhole || values.rerun) && records.some(({ measured }) => measured !== null)) {
   writeFileSync(lastRunPath, JSON.stringify(run));

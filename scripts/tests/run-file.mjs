@@ -108,10 +108,12 @@ export async function runFile(
   running.add(child);
   if (inBackground) lowerPriority(child.pid);
   let hasTimedOut = false;
+  // A slow machine gets a longer T, and a file's waits grow with it.
+  const limitMs = (timeoutMs * Number(environment.PGKEEPER_TEST_KEEPALIVE_MS ?? 1000)) / 1000;
   const timer = setTimeout(() => {
     hasTimedOut = true;
     void terminate(child);
-  }, timeoutMs);
+  }, limitMs);
   const [code, signal] = await once(child, 'exit');
   clearTimeout(timer);
   running.delete(child);
@@ -128,13 +130,14 @@ export async function runFile(
   const text = mapStackTraces(readFileSync(outputPath, 'utf8'), file);
   if (hasTimedOut || (code !== 0 && !outcomes.some(({ outcome }) => outcome === 'failed'))) {
     const name = hasTimedOut
-      ? `timed out after ${timeoutMs / 1000} s`
+      ? `timed out after ${limitMs / 1000} s`
       : `ended with ${signal ?? `code ${code}`}`;
     outcomes.push({
       name,
       outcome: 'failed',
       reason: text.split('\n').slice(-30).join('\n'),
       isUnsafe: false,
+      isOfFile: true,
     });
   }
   return { output: text, seconds: (performance.now() - began) / 1000, cpuSeconds: meter.stop(), outcomes };

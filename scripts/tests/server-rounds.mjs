@@ -6,7 +6,7 @@ import { filesAtOnce, roundOf, withEnvironment } from './jobs.mjs';
 import { minute, round } from './rounds.mjs';
 import { needsNewest, needsSystemServer, newestMajor, upgradeTargetOf } from './versions.mjs';
 
-/** The timeout applies to each file. The longest takes 6 minutes, and twice that on a slow machine. */
+/** The timeout applies to each file, and grows with T. The longest takes 6 minutes with the usual T. */
 const onServers = { timeoutMs: 20 * minute, secondTry: true };
 
 /** The environment of a run. Null if its version of PostgreSQL cannot be had, which the summary reports. */

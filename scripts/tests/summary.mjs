@@ -3,7 +3,7 @@
 export const total = { passed: 0, failed: 0, skipped: 0, known: 0 };
 /** The duration of each run of a file, as { job, seconds, cpuSeconds, isComplete }. */
 export const durations = [];
-/** The names of the tests that failed. */
+/** The names of the tests that failed, and the titles of the files that failed outside a test. */
 export const failedTests = [];
 /** The tests that failed and are marked to, as { name, reason }. */
 export const knownFailures = [];
@@ -46,7 +46,7 @@ export function record(job, { outcomes, seconds, cpuSeconds }, failedAtFirst = [
   for (const test of outcomes) {
     total[test.outcome] += 1;
     if (test.outcome === 'failed') failures.push(describeFailure(job.title, test));
-    if (test.outcome === 'failed') failedTests.push(test.name);
+    if (test.outcome === 'failed') failedTests.push(test.isOfFile ? job.title : test.name);
     if (test.outcome === 'known') knownFailures.push(test);
     if (test.outcome === 'skipped') skips.push(`  ${job.title}: ${test.name}: ${test.reason}`);
   }
