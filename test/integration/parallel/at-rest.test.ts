@@ -64,7 +64,7 @@ cluster.step("a standby's smart shutdown is noticed, and ends the rest", async (
   await untilJobsRest();
   n3.server.beginSmartShutdown();
   await until('the sessions of the workers do not keep n3 up', () => !n3.server.isRunning());
-  await delay(5000);
+  await until('the worker of n2 polls again', async () => !(await isResting(n2)));
   for (let sample = 0; sample < 10; sample++) {
     assert.equal(await isResting(n2), false);
     await delay(200);
@@ -73,7 +73,7 @@ cluster.step("a standby's smart shutdown is noticed, and ends the rest", async (
   await cluster.untilSettled('n1');
 });
 
-cluster.step('a switchover need not wait for them either', async () => {
+cluster.step('a switchover need not wait for the jobs that were put off', async () => {
   await untilJobsRest();
   await cluster.run(cluster.node('n1'), 'switchover', 'n2', '--timeout', `${stillMs / 1500}s`);
   assert.equal((await cluster.master())?.name, 'n2');
