@@ -37,14 +37,13 @@ async function untilJobsRest() {
   await delay(3000);
 }
 
-// The worker looks for a reload every 10 s. On a standby, it shows the new settings up to 2.5 s later.
-cluster.step('a reload by hand reaches the worker within the 15 seconds of the manual', async () => {
+cluster.step('a reload by hand reaches the worker within the ten seconds of the manual', async () => {
   await untilJobsRest();
   const { server } = cluster.node('n2');
   appendFileSync(join(server.dataDirectory, 'postgresql.conf'), 'pg_keeper.priority = 77\n');
   await server.query('select pg_reload_conf()');
   const sql = `select from pg_stat_activity where application_name like 'pgkeeper T=% priority=77 %'`;
-  await until('the worker shows the new priority', async () => (await server.poll(sql)).length > 0, 15_000);
+  await until('the worker shows the new priority', async () => (await server.poll(sql)).length > 0, 10_000);
 });
 
 cluster.step('commands need not wait for the jobs that were put off', async () => {
@@ -105,5 +104,5 @@ cluster.step('a reload by hand reaches the worker of the master that crashed', a
   );
   await server.query('alter system set pg_keeper.keepalive_count = 9');
   await server.query('select pg_reload_conf()');
-  await until('the worker has the new settings', () => worker.log().includes('"keepaliveCount":9'), 15_000);
+  await until('the worker has the new settings', () => worker.log().includes('"keepaliveCount":9'), 10_000);
 });
