@@ -117,6 +117,8 @@ export class JobList {
     for (const feature of this.parts.features) feature.onSettings?.();
     this.parts.keepWarm.review();
     this.#upkeepSoon();
+    // The other nodes learn the new settings from this job.
+    this.#options.scheduler.wake('housekeeping', 0);
     this.#options.scheduler.resume('durability');
   }
 
@@ -193,7 +195,8 @@ function jobsOf(options: JobOptions, parts: Parts): readonly Job[] {
       name: 'housekeeping',
       servesCommands: true,
       first: 0,
-      everyMs: upkeepMs,
+      // It notices a reload by hand, which must take effect within 10 s.
+      everyMs: upkeepMs / 2,
       stillMs,
       busyMs: 1000,
       run: (withSession) => withSession((client, isSpare) => housekeeping.run(client, isSpare)),
