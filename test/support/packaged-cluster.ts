@@ -258,10 +258,13 @@ export class PackagedCluster {
     try {
       await session.query('drop table if exists kept; create unlogged table kept as select 1 as id');
       await work(master, standbys);
+      await this.untilWrites();
+      assert.deepEqual((await session.query('table kept')).rows, [{ id: 1 }]);
+      // `untilWhole` rehearses a switchover, which is refused while an unlogged table has rows.
+      await session.query('drop table kept');
       assert.equal((await this.untilWhole()).master.name, master.name);
       assert.equal(await this.postmaster(master), postmaster);
-      assert.deepEqual((await session.query('table kept')).rows, [{ id: 1 }]);
-      await session.query('drop table kept');
+      await session.query('select');
     } finally {
       await session.end();
     }
