@@ -49,6 +49,8 @@ export interface Answers {
 const pollMs = 400;
 /** The master may be overloaded, and this change may be the remedy. */
 const masterTimeoutMs = 20_000;
+/** A healthy standby reconnects too, as when its worker gives it a slot just after `join`. */
+const reconnectMs = 5000;
 
 export class NodeAnswers {
   readonly #master: Session;
@@ -56,6 +58,8 @@ export class NodeAnswers {
   readonly #sessions = new Map<string, KeptSession>();
   /** Commits have waited in strict mode during this command. Stays true when the change ends that wait. */
   #sawStrictWait = false;
+  /** The standbys that did not stream at the last read. They have had their time to reconnect. */
+  #disconnected: readonly string[] = [];
 
   constructor(master: Session, command: ChangingCommand) {
     this.#command = command;
@@ -63,9 +67,12 @@ export class NodeAnswers {
   }
 
   async read(withReplicas = false): Promise<Answers> {
-    const cluster = await pollCluster(this.#master, null, withReplicas, { timeoutMs: masterTimeoutMs });
-    if (cluster === null)
-      throw refused('no node is registered', ['On the master: pgkeeper add-node NAME CONNINFO']);
+    const cluster = await readUntil(
+      { everyMs: pollMs, timeoutMs: reconnectMs },
+      () => this.#poll(withReplicas),
+      (found) => disconnectedIn(found).every((name) => this.#disconnected.includes(name)),
+    );
+    this.#disconnected = disconnectedIn(cluster);
     this.#sawStrictWait ||= strictWaitOf(cluster) !== null;
     const nodes = cluster.nodes.filter(({ voter }) => voter.kind === 'node');
     return { cluster, nodes: await Promise.all(nodes.map((node) => this.#answerOf(cluster, node))) };
@@ -78,6 +85,13 @@ export class NodeAnswers {
 
   end(): void {
     for (const session of this.#sessions.values()) session.end();
+  }
+
+  async #poll(withReplicas: boolean): Promise<ClusterPoll> {
+    const cluster = await pollCluster(this.#master, null, withReplicas, { timeoutMs: masterTimeoutMs });
+    if (cluster === null)
+      throw refused('no node is registered', ['On the master: pgkeeper add-node NAME CONNINFO']);
+    return cluster;
   }
 
   async #answerOf(cluster: ClusterPoll, node: NodePoll): Promise<NodeAnswer> {
@@ -147,6 +161,16 @@ export function byMessage(
   return [...names].map(([message, all]) => `on ${all.join(', ')}: ${message}`);
 }
 
+const notStreaming = 'does not stream from the master';
+
+/** The standbys that are away only because they do not stream. */
+function disconnectedIn(cluster: ClusterPoll): readonly string[] {
+  return cluster.nodes
+    .filter(({ voter, poll }) => voter.kind === 'node' && poll.kind === 'answered')
+    .map(({ voter }) => voter.name)
+    .filter((name) => whyAway(cluster, name, false)?.startsWith(notStreaming));
+}
+
 function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): string | null {
   const state = workerStateOf(cluster, name);
   if (state === null) return 'has no running worker';
@@ -156,7 +180,7 @@ function whyAway(cluster: ClusterPoll, name: string, sawStrictWait: boolean): st
   if (source === undefined || name === master) return null;
   const sender = source.replication.find((row) => row.name === name);
   const error = answerOf(cluster, name)?.streamingError;
-  if (sender === undefined) return `does not stream from the master${error ? ` (${error})` : ''}`;
+  if (sender === undefined) return `${notStreaming}${error ? ` (${error})` : ''}`;
   // The change may be the one that ends the wait, so the standby that causes it must not hold the change up.
   const isAwaited = sawStrictWait && !hasFlushed(sender, source.received);
   return isAwaited ? 'has not received all WAL of the master' : null;

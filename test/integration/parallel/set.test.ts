@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { chmodSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { ClusterStatus } from '../../../src/cluster/diagnosis/cluster-status.js';
 import type { Finding } from '../../../src/cluster/diagnosis/finding.js';
 import type { SettingOutcome } from '../../../src/cluster/requests/settings/outcome.js';
@@ -110,6 +111,25 @@ describe('pgkeeper set', { concurrency: false }, () => {
     three.node('n3').worker.start();
     await until('n3 has the change', async () => (await shown('lock_timeout', ['n3']))[0] === '1min');
     assert.deepEqual(await shown('work_mem'), ['4MB', '4MB', '4MB']);
+  });
+
+  step('a change that needs every node waits for a standby that is reconnecting', async () => {
+    const [receiver] = await three.node('n3').server.query<{ pid: number }>('table pg_stat_wal_receiver');
+    assert.ok(receiver);
+    const sender = "from pg_stat_replication where application_name = 'n3'";
+    const master = three.node('n1').server;
+    process.kill(receiver.pid, 'SIGSTOP');
+    const endSender = async () => {
+      await master.query(`select pg_terminate_backend(pid) ${sender}`);
+      await until('n3 does not stream', async () => (await master.query(`select ${sender}`)).length === 0);
+    };
+    const ended = endSender();
+    const resumed = ended.then(() => delay(2000)).finally(() => process.kill(receiver.pid, 'SIGCONT'));
+    const [outcome] = await Promise.all([
+      ended.then(() => set('pg_keeper.keepalive_count=5', '--json')),
+      resumed,
+    ]);
+    assert.deepEqual(statesOf(outcome, 'pg_keeper.keepalive_count'), ['applied', 'applied', 'applied']);
   });
 
   step('T and the synchronous set change under load, with no election and no restart', async () => {
