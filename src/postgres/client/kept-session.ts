@@ -64,6 +64,8 @@ export class KeptSession {
 
   #giveUp(client: pg.Client): void {
     this.#forget(client);
+    // A server logs an idle session that closes without this message.
+    client.end().catch(() => undefined);
     discardClient(client);
   }
 

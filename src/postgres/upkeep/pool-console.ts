@@ -4,7 +4,7 @@ import type pg from 'pg';
 import { formatHostPort } from '../../core/formats/conninfo.js';
 import { maskedMessageOf } from '../../text/error-text.js';
 import { oneLine } from '../../text/one-line.js';
-import { discardClient, openClient, queryWithTimeout, withClient } from '../client/connect.js';
+import { openClient, queryWithTimeout, withClient } from '../client/connect.js';
 import { classifyFailure, NoPasswordError } from '../client/failure.js';
 
 const connectTimeoutMs = 2000;
@@ -17,13 +17,12 @@ export function openConsole(conninfo: string, applicationName: string): Promise<
   return openClient(conninfo, { applicationName, connectTimeoutMs, adminConsole: true });
 }
 
-export async function withConsole<T>(
+export function withConsole<T>(
   conninfo: string,
   applicationName: string,
   work: (client: pg.Client) => Promise<T>,
 ): Promise<T> {
-  const client = await openConsole(conninfo, applicationName);
-  return work(client).finally(() => discardClient(client));
+  return withClient(conninfo, { applicationName, connectTimeoutMs, adminConsole: true }, work);
 }
 
 /**

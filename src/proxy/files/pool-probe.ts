@@ -1,7 +1,7 @@
 /** Tests whether one pool of pgkeeper leads to the master. The tests also work while the pool is closed. */
 import type pg from 'pg';
 import { withKeywords } from '../../core/formats/conninfo.js';
-import { discardClient, openClient, queryWithTimeout } from '../../postgres/client/connect.js';
+import { queryWithTimeout, withClient } from '../../postgres/client/connect.js';
 import { NoPasswordError } from '../../postgres/client/failure.js';
 import { KeptSession } from '../../postgres/client/kept-session.js';
 import { areLookupsPaused, askConsole, type PoolDatabase } from '../../postgres/upkeep/pool-closure.js';
@@ -143,11 +143,12 @@ export class PoolProbe {
    */
   async testLogin(): Promise<Verdict> {
     const dbname = this.#options.database();
-    const verdict = await this.#judge(async (login) => {
-      const options = { applicationName, connectTimeoutMs: answerMs, adminConsole: true };
-      const client = await openClient(withKeywords(login, { dbname }), options);
-      return this.#askServer(client, `begin; ${pathSql}`, true);
-    });
+    const options = { applicationName, connectTimeoutMs: answerMs, adminConsole: true };
+    const verdict = await this.#judge((login) =>
+      withClient(withKeywords(login, { dbname }), options, (client) =>
+        this.#askServer(client, `begin; ${pathSql}`, true),
+      ),
+    );
     if (verdict.kind !== 'broken') return verdict;
     const state = await this.state().catch(() => null);
     return state !== null && isAtLimit(state, dbname) ? { kind: 'busy' } : verdict;
@@ -168,9 +169,7 @@ export class PoolProbe {
 
   /** Returns why applications do not get to the master, or null. */
   async #askServer(client: pg.Client, sql: string, isLogin: boolean): Promise<string | null> {
-    const results = await queryWithTimeout(client, sql, [], answerMs).finally(
-      () => isLogin && discardClient(client),
-    );
+    const results = await queryWithTimeout(client, sql, [], answerMs);
     const { isStandby, source } = [results].flat().at(-1)?.rows[0] ?? {};
     if (isStandby) return 'it leads to a standby';
     // The pool's own role has a rule above the user's rules, so its login proves nothing about those.

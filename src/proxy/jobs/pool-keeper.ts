@@ -87,7 +87,7 @@ export class PoolKeeper {
   async #runOpen(others: readonly string[]): Promise<void> {
     const findCause = async (): Promise<string | null> => {
       const verdict = await this.#probe.testPath();
-      if (verdict.kind === 'broken') return (await this.#worksAny(others)) ? verdict.cause : null;
+      if (verdict.kind === 'broken' && (await this.#worksAny(others))) return verdict.cause;
       this.#roundsUntilLogin = roundsPerLogin - 1;
       return null;
     };
