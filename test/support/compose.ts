@@ -144,8 +144,9 @@ export class ComposeProject {
     const setUp = `alter role postgres password 'client'; create table ${writesTable} (id bigint primary key)`;
     const master = await this.master();
     await this.sql(master, setUp);
+    const hasTls = (await this.sql(master, 'show ssl')) === 'on';
     // The client is the superuser, which a new cluster admits only by a rule.
-    if ((await this.sql(master, 'show ssl')) === 'on')
+    if (hasTls)
       await this.exec(
         master,
         'sh',
@@ -153,7 +154,10 @@ export class ComposeProject {
         'echo hostssl all postgres all scram-sha-256 | pgkeeper hba --file -',
       );
     const args = [clientProgram, 'db', '127.0.0.1', '5432', '1', '1', '3'];
-    const { stdout } = this.box.spawn(process.execPath, args, { PGPASSWORD: 'client' });
+    const { stdout } = this.box.spawn(process.execPath, args, {
+      PGPASSWORD: 'client',
+      PGSSLMODE: hasTls ? 'no-verify' : 'disable',
+    });
     createInterface({ input: stdout }).on('line', (line) => this.acknowledged.push(JSON.parse(line)));
   }
 
