@@ -128,7 +128,8 @@ services:
         Password:   docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 cat /run/passwords/postgres
         Dashboard:  docker compose -p ${COMPOSE_PROJECT_NAME:-pgkeeper} exec n1 pgkeeper uri --dashboard 127.0.0.1:${DASHBOARD_PORT:-8008}
     healthcheck:
-      test: [CMD, pg_isready, --host, 127.0.0.1]
+      # This role need not exist. The master would reject `postgres`, and log that at each check.
+      test: [CMD, pg_isready, --host, 127.0.0.1, --username, health_check]
       interval: 5s
       start_period: 10m
     command: [/usr/share/pgkeeper/container/proxy, n1, n2, n3]

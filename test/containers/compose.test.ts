@@ -290,7 +290,9 @@ fault(
     assert.doesNotMatch(await project.docker('volume', 'ls'), /[0-9a-f]{64}/);
     await project.docker('volume', 'rm', 'pgkeeper_n1');
     await project.compose('up', '--detach', '--no-deps', 'n1', 'db');
-    await until('n1 waits for the others', async () => /wait.*n2/i.test(await project.log('n1')));
+    await until('n1 waits for the others', async () =>
+      /waiting: .*this cluster existed\. Start a node that has the data/.test(await project.log('n1')),
+    );
     await assert.rejects(project.exec('n1', 'sh', '-c', 'test -e "$PGDATA/PG_VERSION"'));
     await project.compose('up', '--wait');
     assert.equal(await project.sql('n1', identifier), earlier);
