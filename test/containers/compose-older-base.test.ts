@@ -17,7 +17,14 @@ test('Compose works without the pool, and says why there is none', async (contex
     const reason = /needs PgBouncer 1\.22 or newer, and this \w+ has 1\.18.*Debian 13/s;
     assert.match(await project.log('pool'), reason);
     await assert.rejects(
-      project.exec('pool', 'pgkeeper', 'run-pool', '--target=db', '--password-file=/etc/hostname'),
+      project.exec(
+        'pool',
+        'pgkeeper',
+        'run-pool',
+        '--target=db',
+        '--sessions=73',
+        '--password-file=/etc/hostname',
+      ),
       reason,
     );
     await project.exec('n1', 'pgkeeper', 'switchover', await project.standby());
