@@ -64,7 +64,7 @@ export class KeptSession {
 
   #giveUp(client: pg.Client): void {
     this.#forget(client);
-    // A server logs an idle session that closes without this message.
+    // `end` sends the Terminate message. Without it, the server logs a reset connection.
     client.end().catch(() => undefined);
     discardClient(client);
   }
